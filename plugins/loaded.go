@@ -94,16 +94,19 @@ func (s *Set) IsListed(name string) bool {
 }
 
 // isInherited reports whether a plugin is active only because the node has inherited it.
-func (s *Set) isInherited(name string) bool {
+func (s *Set) isInherited(name string) bool { return s.hasInherited(name) && !s.IsListed(name) }
+
+func (s *Set) hasInherited(name string) bool {
 	store := s.opt.Store
-	return store != nil && store.View().IsPluginInherited(store.NodeID(), name) && !s.IsListed(name)
+	return store != nil && store.View().IsPluginInherited(store.NodeID(), name)
 }
 
 // runsOnlyForItsUsers reports whether a plugin is active only because the configuration states users for it.
 func (s *Set) runsOnlyForItsUsers(name string) bool {
 	cfg := s.opt.States.Config()
 	_, isRecorded := s.opt.States.Active(name)
-	return !isRecorded && cfg.HasUsersThatLoad(name) && !cfg.ListsPlugin(name)
+	isCommanded := isRecorded && !s.hasInherited(name)
+	return !isCommanded && cfg.HasUsersThatLoad(name) && !cfg.ListsPlugin(name)
 }
 
 // describeContradiction says how the recorded state of a plugin differs from plugins.loaded, or returns "".

@@ -182,8 +182,9 @@ func TestCommandsSayWhereTheyDoNotApply(t *testing.T) {
 			"auth.user.1.username=ann", "auth.user.1.password=secret")
 		n := cl.Nodes[0]
 		n.WantCtl("zone.external.allow_anonymous = true", "config", "set", "mqtt.allow_anonymous", "false")
-		n.WantCtl("the nodes differ", "plugins", "load", "auth_username")
-		n.MustCtl("plugins", "load", "auth_username", "--all-nodes")
+		n.WantCtl("the nodes differ", "plugins", "load", "auth_clientid")
+		n.MustCtl("plugins", "load", "auth_clientid", "--all-nodes")
+		n.MustCtl("plugins", "load", "auth_username") // its user has loaded it already
 		n.WantCtl("was set only on "+n.Name, "plugins", "config", "auth_username", "auth.user.anonymous=ignore")
 		n.AwaitAlert("differ in auth.user.anonymous")
 		n.WantCtl("auth.pgsql.acl_query", "config", "set", "auth.pgsql.auth_query", "select a -- b\nfrom c")

@@ -71,6 +71,8 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		await see('Access rules of this username')
 		await field('Rules').fill('')
 		await button('Apply').click()
+		await button('End confinement').click()
+		await answer('End confinement')
 		await go('acl?tab=users')
 		await see('No username has its own rules.')
 	})

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -231,7 +232,11 @@ func (b *Batch) withhold(s *Session, name string) {
 	if p != nil { // a source may have allowed the topic since
 		s.refreshIfExpired(p, b.now)
 	}
-	if s.ensureAccess().withheld.Add(1) == 1 {
+	access := s.ensureAccess()
+	if last, clipped := access.lastWithheld.Load(), clipName(name); last == nil || *last != clipped {
+		access.lastWithheld.Store(new(strings.Clone(clipped)))
+	}
+	if access.withheld.Add(1) == 1 {
 		if suppressed, ok := mayLog(&b.e.revocation.withholdings, b.now); ok {
 			b.withheld = append(b.withheld, firstWithheld{s, p, string([]byte(name)), suppressed}) // name may be in a read buffer
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -32,13 +31,6 @@ func (x accessScope) Originals(name string) []string { return x.e.impliedFilters
 func (e *Engine) principalOf(c *ClientInfo, loginRules Authorizer) permission.Principal {
 	z := e.zoneRef(c.Zone)
 	return permission.Principal{Client: c, Rules: loginRules, Exempt: c.Superuser || z != nil && !z.load().EnableACL}
-}
-
-// Evaluate returns the verdict of rules alone on a full topic or filter. As in the authorization chain, the rules see a tenant's
-// topic without the prefix, and cannot allow a topic of another tenant.
-func (e *Engine) Evaluate(rules Authorizer, c *ClientInfo, action Action, name string) Verdict {
-	policy := e.policy()
-	return policy.Evaluate(rules, c, permission.Request{Name: name, Action: action})
 }
 
 // permitted is like Conn.allowed, but for a client that need not be connected. It does not cache decisions, and uses p
@@ -73,6 +65,7 @@ type AccessStep struct {
 	Took    time.Duration
 	Err     error  // error from a source; Verdict is then Ignore if the source fails open, and otherwise Deny
 	Rule    string // the deciding rule, if the entry is a RuleNamer; or why an AllowList denies
+	ByLogin bool   // the login's rules have decided
 }
 
 // ExplainAccess evaluates the authorization chain as for a packet from c, bypassing all caches. It returns one step for
@@ -82,42 +75,12 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 	if action == ActionSubscribe {
 		topic = bareFilter(topic)
 	}
-	r := permission.Request{Name: topic, Action: action}
 	var loginRules Authorizer
 	if conn := e.connOf(c.ClientID); conn != nil && conn.username == c.Username {
 		loginRules = conn.loginRules()
 	}
-	if allowed, steps = e.traceDecision(ctx, e.principalOf(c, loginRules), r); allowed || !c.UnverifiedUsername {
-		return allowed, steps
-	}
-	trusted := *c
-	trusted.UnverifiedUsername = false
-	if wouldAllow, _ := e.traceDecision(ctx, e.principalOf(&trusted, loginRules), r); wouldAllow {
-		last := &steps[len(steps)-1]
-		last.Rule = strings.TrimPrefix(last.Rule+"; the username has this right, but the login has not verified it", "; ")
-	}
-	return false, steps
-}
-
-// traceDecision decides r with new answers of the sources, and records the steps.
-func (e *Engine) traceDecision(ctx context.Context, who permission.Principal, r permission.Request) (allowed bool, steps []AccessStep) {
-	policy, answers, began := e.policy(), &directAnswers{ctx: ctx}, e.now()
-	d := policy.Decide(who, r, answers, func(entry *permission.Entry, v Verdict) {
-		step := AccessStep{Name: entry.Name, Verdict: v, Took: e.now().Sub(began), Err: answers.err}
-		if namer, ok := entry.Rules.(RuleNamer); ok && v != Ignore {
-			c, own, _ := policy.Translate(who.Client, r)
-			step.Rule = namer.RuleFor(c, r.Action, own.Name)
-		}
-		steps, began, answers.err = append(steps, step), e.now(), nil
-	})
-	isUnmatched := d.Stage == permission.Unlisted || d.Stage == permission.ByDefault
-	switch {
-	case d.Stage == permission.OutOfScope:
-		steps = append(steps, AccessStep{Name: "tenants", Verdict: Deny, Rule: "the topic is outside the client's tenant"})
-	case d.Stage == permission.ByLogin, isUnmatched && r.Action != ActionReplay: // ACLNoMatch does not apply to a replay
-		steps = append(steps, stepWithoutEntry(d))
-	}
-	return d.Verdict == Allow, steps
+	out := e.PredictLogin(ctx, *c, loginRules).decide(permission.Request{Name: topic, Action: action})
+	return out.Verdict == Allow, out.Steps
 }
 
 // ExplainNoMatch returns the last step of [Engine.ExplainAccess] for a client that has the given rules, which may be nil.
@@ -135,23 +98,52 @@ func stepWithoutEntry(d permission.Decision) AccessStep {
 	return AccessStep{Verdict: d.Verdict}
 }
 
-// directAnswers queries each source, without its auth pool or a cache.
+// directAnswers queries each source, without its auth pool or the client's cache. It asks no question twice.
 type directAnswers struct {
-	ctx context.Context
-	err error // of the last query
+	ctx   context.Context
+	err   error // of the last query
+	known map[directQuestion]directAnswer
+}
+
+type directQuestion struct {
+	source     *source
+	request    permission.Request
+	unverified bool
+}
+
+type directAnswer struct {
+	permission.Answer
+	err error
 }
 
 // Answer implements permission.Answers.
 func (d *directAnswers) Answer(entry *permission.Entry, c *ClientInfo, r permission.Request) (permission.Answer, bool) {
 	s := sourceOf(entry)
+	if r.Name == "" && s.rules == nil { // only a list can answer, and s has none
+		return permission.Answer{}, false
+	}
+	q := directQuestion{s, s.keyOf(r), c.UnverifiedUsername}
+	a, found := d.known[q]
+	if !found {
+		if d.known == nil {
+			d.known = map[directQuestion]directAnswer{}
+		}
+		a = d.query(s, c, r)
+		d.known[q] = a
+	}
+	d.err = a.err
+	return a.Answer, true
+}
+
+func (d *directAnswers) query(s *source, c *ClientInfo, r permission.Request) directAnswer {
 	ctx, cancel := context.WithTimeout(d.ctx, s.pool.limits().Timeout)
 	defer cancel()
 	result := (&aclLookup{source: s, client: *c, request: r}).call(ctx)
-	switch d.err = result.err; {
-	case d.err == nil:
-		return s.answerOf(result), true
-	case s.failsOpen(d.err), ctx.Err() == context.DeadlineExceeded && s.failsOpen(errTimedOut):
-		return permission.Answer{Verdict: Ignore}, true
+	switch err := result.err; {
+	case err == nil:
+		return directAnswer{Answer: s.answerOf(result)}
+	case s.failsOpen(err), ctx.Err() == context.DeadlineExceeded && s.failsOpen(errTimedOut):
+		return directAnswer{permission.Answer{Verdict: Ignore}, err}
 	}
-	return permission.Answer{Verdict: Deny}, true
+	return directAnswer{permission.Answer{Verdict: Deny}, result.err}
 }

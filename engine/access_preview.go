@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"iter"
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
@@ -18,10 +19,13 @@ type AccessLoss struct {
 	// Certain is false if the result depends on an ACL source that has not been queried for the client, or on the next
 	// login of an offline client.
 	Certain bool
+	// Withheld has the filters of the topics that a subscription would lose, if it would not be suspended as a whole.
+	Withheld []string
+	Queued   int // for ActionSubscribe, the client's undelivered messages, from whichever subscription
 }
 
 // PreviewAccess reports what clients would lose if candidate replaced the named Authorizer, in the order of their
-// client IDs. It checks all subscriptions, the wills of connected clients, and the topics for which their decision
+// client IDs. It checks all subscriptions with their topics, the wills of connected clients, and the topics for which their decision
 // caches allow publishing. It changes nothing and queries no ACL source. It returns the number of sessions checked, and
 // the error of ctx.
 func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Authorizer, report func(AccessLoss)) (sessions int, err error) {
@@ -41,23 +45,42 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 			f := j.decidePublish(will)
 			isWillAllowed = f.allowed || !f.isKnown()
 		}
+		present := *x
 		x.policy.Entries = draft
+		add := func(loss AccessLoss, f finding) {
+			loss.Client = ClientName{s.clientID, x.info.Username, x.info.HasUsername}
+			loss.Connected, loss.Certain = x.conn != nil, f.isKnown() && x.isComplete
+			if loss.Action == ActionSubscribe {
+				st := s.status()
+				loss.Queued = st.queued + st.inflight
+			}
+			report(loss)
+		}
 		check := func(loss AccessLoss, f finding) {
 			if f.allowed {
 				return
 			}
-			loss.Client = ClientName{s.clientID, x.info.Username, x.info.HasUsername}
-			loss.Connected, loss.Certain = x.conn != nil, f.isKnown() && x.isComplete
 			if c, r, ok := x.policy.Translate(&x.info, f.denied); ok && namer != nil {
 				loss.Rule = namer.RuleFor(c, r.Action, r.Name)
 			}
-			report(loss)
+			add(loss, f)
 		}
 		s.subMu.Lock()
 		subs := s.activeSubs()
 		s.subMu.Unlock()
+		var allowed []*sub
 		for _, u := range subs {
-			check(AccessLoss{Action: ActionSubscribe, Topic: u.name}, j.decideSub(u))
+			f := j.decideSub(u)
+			if check(AccessLoss{Action: ActionSubscribe, Topic: u.name}, f); f.allowed {
+				allowed = append(allowed, u)
+			}
+		}
+		for u, parts := range x.listNewlyWithheld(allowed, &present, subs) {
+			loss := AccessLoss{Action: ActionSubscribe, Topic: u.name, Rule: parts[0].Rule}
+			for _, part := range parts {
+				loss.Withheld = append(loss.Withheld, part.Filter)
+			}
+			add(loss, j.decideSub(u))
 		}
 		for _, name := range x.listRecentTopics() {
 			check(AccessLoss{Action: ActionPublish, Topic: name}, j.decidePublish(name))
@@ -67,6 +90,22 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 		}
 	})
 	return sessions, ctx.Err()
+}
+
+// listNewlyWithheld yields the allowed subscriptions of which x would lose topics that present gets through its active ones.
+func (x *subject) listNewlyWithheld(allowed []*sub, present *subject, active []*sub) iter.Seq2[*sub, []Withholding] {
+	return func(yield func(*sub, []Withholding) bool) {
+		if !x.mayHideTopics() || !slices.ContainsFunc(allowed, (*sub).hasWildcard) {
+			return
+		}
+		after, _ := x.predictor().grant(allowed)
+		before, _ := present.predictor().grant(active)
+		for _, u := range allowed {
+			if parts := after.Withheld(u.bare(), before); len(parts) > 0 && !yield(u, parts) {
+				return
+			}
+		}
+	}
 }
 
 func (j *judge) decidePublish(name string) finding {

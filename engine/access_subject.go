@@ -42,6 +42,8 @@ type sessionAccess struct {
 	left     atomic.Pointer[aclCache] // has the answers of the sources while the client is offline, or is nil
 	withheld atomic.Int64             // messages whose topics the rules have hidden
 	denied   atomic.Int64             // undelivered messages that the rules have taken from the client
+
+	lastWithheld atomic.Pointer[string] // the clipped topic of the last withheld message
 }
 
 func (s *Session) ensureAccess() *sessionAccess {
@@ -175,14 +177,17 @@ func (j *judge) decideSub(u *sub) finding {
 }
 
 // decideTopic returns the finding for the topic of a message that no subscription grants.
-func (j *judge) decideTopic(name string) finding {
-	return j.decide(func(yield func(permission.Request) bool) {
-		for _, name := range j.s.e.withOriginals(name) {
+func (j *judge) decideTopic(name string) finding { return j.decide(j.s.e.topicRequests(name)) }
+
+// topicRequests yields what the access rules must allow for such a message.
+func (e *Engine) topicRequests(name string) iter.Seq[permission.Request] {
+	return func(yield func(permission.Request) bool) {
+		for _, name := range e.withOriginals(name) {
 			if !yield(permission.Request{Name: name, Action: ActionSubscribe}) {
 				return
 			}
 		}
-	})
+	}
 }
 
 // Answer implements permission.Answers. It lets the decision go on without a missing answer.

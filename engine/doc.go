@@ -38,7 +38,7 @@
 //   - [Engine.Kick], [Engine.DropSession], [Engine.Subscribe] and [Engine.Unsubscribe] change it.
 //   - [Engine.Metrics], [Engine.Stats] and [Engine.Alarms] are for monitoring.
 //   - [Engine.Vitals] (per-client statistics), [Engine.Trace], [Engine.Foresee] (who would receive a message),
-//     [Engine.ExplainLogin] and [Engine.ExplainAccess] are for troubleshooting.
+//     [Engine.ExplainLogin], [Engine.ExplainAccess] and a [Predictor] are for troubleshooting.
 //   - [Engine.ImportSession] and [Engine.SetPredecessor] migrate sessions from another broker.
 //
 // # Building a cluster

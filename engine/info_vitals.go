@@ -40,6 +40,7 @@ type Vitals struct {
 	Unfit         int64         // messages dropped because they had expired, or exceeded the client's Maximum Packet Size
 	Denied        int64         // queued and unacknowledged messages dropped because the client had lost the right to them
 	Withheld      int64         // messages whose topics an access rule hides from the client's filters
+	LastWithheld  string        // the topic of the last of them, which may be shortened
 	AckTime       time.Duration // moving average of the acknowledgement latency since the last mark, or 0
 	Unanswered    time.Time     // when the oldest unacknowledged message was sent; zero if there is none
 
@@ -112,9 +113,12 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 	})
 	v.Queue, v.QueueBytes64, v.OnDisk, v.Inflight, v.Dropped = st.queued, st.bytes, st.paged, st.inflight, st.dropped
 	v.QueueBytes, v.Unfit = clampToInt(st.bytes), int64(s.unfit.Load())
-	v.Denied, v.Withheld = 0, 0
+	v.Denied, v.Withheld, v.LastWithheld = 0, 0, ""
 	if access := s.access.Load(); access != nil {
 		v.Denied, v.Withheld = access.denied.Load(), access.withheld.Load()
+		if name := access.lastWithheld.Load(); name != nil {
+			v.LastWithheld = *name
+		}
 	}
 	c := st.conn
 	if oldest != 0 {

@@ -408,9 +408,8 @@ func (e *Engine) addSubOf(b *Batch, c *Conn, u *sub, replay *replayRequest) (exi
 			return false, packet.ServerBusy
 		}
 		z := s.policy()
-		limit := e.settings.Load().MaxSubscriptions
 		if z.MaxSubscriptions > 0 && int(s.subs.len.Load()) >= z.MaxSubscriptions ||
-			limit > 0 && e.gauges.subscriptions.count.Load() >= int64(limit) || s.lacksRoomToSubscribe() || !e.reserveSubscription(b, s) {
+			e.hasMaxSubscriptions() || s.lacksRoomToSubscribe() || !e.reserveSubscription(b, s) {
 			s.subMu.Unlock()
 			return false, packet.QuotaExceeded
 		}
@@ -464,6 +463,12 @@ func (e *Engine) addSubOf(b *Batch, c *Conn, u *sub, replay *replayRequest) (exi
 		h(s.names(), x, existed)
 	}
 	return existed, packet.Success
+}
+
+// hasMaxSubscriptions reports whether the node has reached Settings.MaxSubscriptions.
+func (e *Engine) hasMaxSubscriptions() bool {
+	limit := e.settings.Load().MaxSubscriptions
+	return limit > 0 && e.gauges.subscriptions.count.Load() >= int64(limit)
 }
 
 // indexSubs updates the subscription count of s in the session table.

@@ -115,10 +115,23 @@ var errBeyondEnd = errors.New("the offset is beyond the end of the stream, which
 // replayTimeout is how long a SUBSCRIBE waits for the home of a stream.
 const replayTimeout = 5 * time.Second
 
+// streamToReplay returns the stream that a replay of filter would read, or why there is none.
+func (e *Engine) streamToReplay(filter string) (name string, code packet.ReasonCode, reason string) {
+	switch name, covered := e.Streams().Covering(filter); {
+	case covered && e.Streams().AllowsReplay(name):
+		return name, packet.Success, ""
+	case covered:
+		return "", packet.NotAuthorized, "replay is turned off for the stream that records these topics"
+	case e.streams.definitions.Load() == nil && len(e.streams.sessions())+len(e.links.sessions()) > 0:
+		return "", packet.UnspecifiedError, "this node has not loaded the definitions of the streams yet; try again"
+	}
+	return "", packet.ImplementationSpecificError, "no stream records all topics of this filter"
+}
+
 // admitReplay completes x, whose filter has passed the access rules and the hooks, as a replay subscription. If r then has a stream
 // but no result, the caller must call fetch and try again. It may set b.unknown, like Conn.allowed.
 func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code packet.ReasonCode, reason string) {
-	t, s, filter := &b.e.streams, c.session, x.Filter
+	s, filter := c.session, x.Filter
 	if x.Filter = r.prefix + filter; x.Share != "" || len(x.Filter) > packet.MaxString {
 		return packet.TopicFilterInvalid, "a plugin has changed the subscription into one that cannot be replayed"
 	}
@@ -128,9 +141,9 @@ func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code pa
 		}
 		return packet.NotAuthorized, reason
 	}
-	name, covered := b.e.Streams().Covering(filter)
-	if covered && !b.e.Streams().AllowsReplay(name) {
-		return packet.NotAuthorized, "replay is turned off for the stream that records these topics"
+	name, code, reason := b.e.streamToReplay(filter)
+	if code == packet.NotAuthorized {
+		return code, reason
 	}
 	s.subMu.Lock()
 	old := s.subs.get(x.Filter)
@@ -140,10 +153,8 @@ func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code pa
 	}
 	who, pool := owner{b.e.groupOfClient(s.clientID), s.clientID}, &b.e.space.replays
 	switch {
-	case !covered && t.definitions.Load() == nil && len(b.e.streams.sessions())+len(b.e.links.sessions()) > 0:
-		return packet.UnspecifiedError, "this node has not loaded the definitions of the streams yet; try again"
-	case !covered:
-		return packet.ImplementationSpecificError, "no stream records all topics of this filter"
+	case code.Failed():
+		return code, reason
 	case !pool.admits(who, amount{n: MaxStreamReaders}):
 		b.e.space.notePoolLimit(poolReplays, pool, who)
 		b.counts[ReplaysRejected]++

@@ -186,6 +186,11 @@ func (a *accessRules) RuleFor(c *engine.ClientInfo, action engine.Action, topic 
 // GrantsByName implements engine.NameDependent.
 func (a *accessRules) GrantsByName(chosen engine.Names) bool { return a.chain().GrantsByName(chosen) }
 
+// Needs implements engine.FactDependent.
+func (a *accessRules) Needs(c *engine.ClientInfo, action engine.Action, topic string, missing engine.Facts, verdict engine.Verdict) engine.Facts {
+	return a.chain().Needs(c, action, topic, missing, verdict)
+}
+
 // ReloadACL reloads the ACL file and suspends the subscriptions that it denies. A file that is missing, cannot be parsed
 // or has lost all of its rules is an error and changes nothing. So is a reload while the cluster's rules are in use.
 func (n *Node) ReloadACL(ctx context.Context) error {

@@ -1533,7 +1533,7 @@ paths:
       tags: [Rules]
       summary: Get a validation
       description: >-
-        Returns the definition of a validation, with the counters of all nodes.
+        Returns the definition of a validation, with the counters and the latest failures of all nodes.
       parameters:
         - {name: name, in: path, required: true, description: Name of the validation., schema: {type: string}}
       responses:
@@ -3530,6 +3530,7 @@ components:
         inflight: {type: integer, description: Messages sent but not yet acknowledged.}
         dropped: {type: integer, format: int64, description: 'Messages for this client that a full queue has dropped, that have expired, that were too large for it, or that the access rules have taken from its queue, since its session began.'}
         withheld: {type: integer, format: int64, description: 'Messages that an access rule has hidden from this client''s subscriptions since its session began or last moved. Absent if there are none.'}
+        last_withheld: {type: string, description: The topic of the last withheld message. A long topic is shortened.}
         ack_time: {type: number, format: double, description: 'Recent time to acknowledge a message, or the age of the oldest unacknowledged message if that is greater, in milliseconds. Absent if there is no measurement.'}
         in: {type: number, format: double, description: Messages published per second.}
         out: {type: number, format: double, description: Messages received per second.}
@@ -4457,7 +4458,18 @@ components:
         source: {$ref: '#/components/schemas/RuleOrigin'}
         passed: {type: integer, format: int64, description: 'Valid messages on all nodes, since each node started.'}
         failed: {type: integer, format: int64, description: 'Invalid messages on all nodes, since each node started.'}
+        failures: {type: array, items: {$ref: '#/components/schemas/ValidationFailure'}, description: 'The latest 20 failures of each node, newest first. Absent in a list, and if there are none.', x-go-type-skip-optional-pointer: true}
         etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`.', x-go-type-skip-optional-pointer: true}
+
+    ValidationFailure:
+      type: object
+      required: [at, node, client_id, topic, reason]
+      properties:
+        at: {type: string, format: date-time}
+        node: {type: string}
+        client_id: {type: string, description: Client ID of the publisher.}
+        topic: {type: string}
+        reason: {type: string, description: Why the payload is invalid. It can quote the payload.}
 
     ValidationList:
       type: object
@@ -4973,6 +4985,8 @@ components:
         topic: {type: string, description: The subscription or the topic.}
         rule: {type: string, description: 'The rule that denies it. Empty if no rule matches and `mqtt.acl_nomatch`, which may be `auto`, denies it.'}
         certain: {type: boolean, description: 'False if the client may keep its access, because the result depends on an external backend or on the next login of an offline client.'}
+        withheld: {type: array, items: {type: string}, description: Filters for the first topics that the subscription would lose. Absent if it would be suspended., x-go-type-skip-optional-pointer: true}
+        queued: {type: integer, description: 'For a subscription, the number of all undelivered messages of its client. Absent if there are none.', x-go-type-skip-optional-pointer: true}
 
     AccessDryRun:
       type: object
@@ -4980,7 +4994,9 @@ components:
       properties:
         sessions: {type: integer, description: Number of sessions that were checked.}
         clients: {type: integer, description: Number of clients that would lose access.}
-        subscriptions: {type: integer, description: Number of subscriptions that would be removed.}
+        subscriptions: {type: integer, description: Number of subscriptions that would be suspended.}
+        narrowed: {type: integer, description: Number of further subscriptions that would lose some of their topics. Absent if there are none., x-go-type-skip-optional-pointer: true}
+        queued: {type: integer, description: 'Number of undelivered messages of the clients with such subscriptions, which is the most that would be dropped. Absent if there are none.', x-go-type-skip-optional-pointer: true}
         topics: {type: integer, description: Number of wills and recently used topics that would be denied for publishing.}
         items: {type: array, items: {$ref: '#/components/schemas/AccessLoss'}, description: 'The first `limit` losses, sorted by client ID.'}
         rules: {type: integer, description: Number of rules that were tried; 0 for the nodes' files.}
@@ -5308,7 +5324,7 @@ components:
       properties:
         client_id: {type: string}
         username: {type: string, description: Omit it to test a client that has no username.}
-        password: {type: string, format: password, description: Omit it to test a client that has no password.}
+        password: {type: string, format: password, description: 'Omit it to test a client that has no password. If that login is refused, the topic is still tested for the username.'}
         topic: {type: string, description: A topic or filter to check against the access rules.}
         address: {type: string, description: "The client's IP address, for rules that depend on it. The default is 127.0.0.1."}
 
@@ -5327,6 +5343,8 @@ components:
       required: [allowed, answers]
       properties:
         allowed: {type: boolean}
+        depends_on: {type: string, description: 'Present if the result is unknown, and names what decides it. `allowed` is then false.'}
+        withheld: {type: array, items: {type: string}, description: Filters for the first topics that an allowed subscription would not receive., x-go-type-skip-optional-pointer: true}
         answers: {type: array, items: {$ref: '#/components/schemas/AccessAnswer'}}
 
     AccessAnswer:

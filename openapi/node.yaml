@@ -1513,7 +1513,7 @@ components:
       properties:
         client_id: {type: string}
         username: {type: string, description: Omit it to test a client that has no username.}
-        password: {type: string, format: password, description: Omit it to test a client that has no password.}
+        password: {type: string, format: password, description: 'Omit it to test a client that has no password. If that login is refused, the topic is still tested for the username.'}
         topic: {type: string, description: A topic or filter to check against the access rules.}
         address: {type: string, description: "The client's IP address, for rules that depend on it.", default: 127.0.0.1}
 
@@ -1532,6 +1532,8 @@ components:
       required: [allowed, answers]
       properties:
         allowed: {type: boolean}
+        depends_on: {type: string, description: 'Present if the result is unknown, and names what decides it. `allowed` is then false.'}
+        withheld: {type: array, items: {type: string}, description: Filters for the first topics that an allowed subscription would not receive., x-go-type-skip-optional-pointer: true}
         answers: {type: array, items: {$ref: '#/components/schemas/AccessAnswer'}}
 
     AccessAnswer:

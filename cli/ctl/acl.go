@@ -158,7 +158,8 @@ func (r *ruleChange) addDryRunFlags(c *cobra.Command) *cobra.Command {
 
 func (s *session) aclImport() *cobra.Command {
 	var flags ruleChange
-	return flags.addFlags(leaf("import <file>", "Replace the access rules of all nodes with those in a file", func(cmd *cobra.Command, args []string) error {
+	var isConfirmed bool
+	c := flags.addFlags(leaf("import <file>", "Replace the access rules of all nodes with those in a file", func(cmd *cobra.Command, args []string) error {
 		file, err := readInput(cmd, args[0], raftstore.MaxAccessRules)
 		if err != nil {
 			return err
@@ -168,6 +169,9 @@ func (s *session) aclImport() *cobra.Command {
 			if err == nil && !utf8.ValidString(line) {
 				err = fmt.Errorf("line %d is not valid UTF-8; save the file with that encoding", i+1)
 			}
+		}
+		if _, isTerminal := terminalOf(cmd.InOrStdin()); err == nil && isTerminal && !isConfirmed && !flags.dryRun {
+			err = s.confirmQueuedLoss(cmd, text)
 		}
 		switch {
 		case err != nil:
@@ -184,6 +188,21 @@ func (s *session) aclImport() *cobra.Command {
 		}
 		return nil
 	}))
+	c.Flags().BoolVar(&isConfirmed, "yes", false, "do not ask if queued messages are at risk")
+	return c
+}
+
+// confirmQueuedLoss asks before rules are stored that take a subscription or its topics from a client with queued messages.
+func (s *session) confirmQueuedLoss(cmd *cobra.Command, text string) error {
+	a, err := apiclient.Fetch[lacewing.AccessDryRun](s.Lacewing.DryRunAccessRules(cmd.Context(), lacewing.AccessDryRunRequest{Text: &text}))
+	if err != nil || a.Value.Queued == 0 {
+		return err
+	}
+	question := fmt.Sprintf("These rules may drop up to %s. Continue? [y/N] ", count(a.Value.Queued, "queued message"))
+	if answer := askLine(cmd, question); answer != "y" && answer != "yes" {
+		return errors.New("nothing was changed; --dry-run lists the clients that would lose access")
+	}
+	return nil
 }
 
 func (s *session) aclRollback() *cobra.Command {
@@ -258,7 +277,7 @@ func (s *session) aclDryRun(cmd *cobra.Command, r lacewing.AccessDryRunRequest) 
 }
 
 func (s *session) printLosses(cmd *cobra.Command, v lacewing.AccessDryRun) error {
-	p := s.table(cmd, "", "CLIENT", "USER", "STATE", "LOSES", "TOPIC", "RULE", "NODE")
+	p := s.table(cmd, "", "CLIENT", "USER", "STATE", "LOSES", "TOPIC", "RULE", "QUEUED", "NODE")
 	uncertain := false
 	for _, l := range v.Items {
 		state, action, rule := "offline", string(l.Action), l.Rule
@@ -271,7 +290,11 @@ func (s *session) printLosses(cmd *cobra.Command, v lacewing.AccessDryRun) error
 		if rule == "" {
 			rule = "acl_nomatch"
 		}
-		if err := p.row(l, l.ClientId, orDash(&l.Username), state, action, l.Topic, rule, l.Node); err != nil {
+		lost := l.Topic
+		if len(l.Withheld) > 0 {
+			lost = strings.Join(l.Withheld, ", ") + " of " + l.Topic
+		}
+		if err := p.row(l, l.ClientId, orDash(&l.Username), state, action, lost, rule, l.Queued, l.Node); err != nil {
 			return err
 		}
 	}
@@ -284,11 +307,14 @@ func (s *session) printLosses(cmd *cobra.Command, v lacewing.AccessDryRun) error
 	if v.Subscriptions > 0 {
 		note(cmd, "the subscriptions would be suspended until the rules allow them again")
 	}
-	if more := v.Subscriptions + v.Topics - len(v.Items); more > 0 {
+	if v.Queued > 0 {
+		note(cmd, "warning: up to %s would be dropped", count(v.Queued, "queued message"))
+	}
+	if more := v.Subscriptions + v.Narrowed + v.Topics - len(v.Items); more > 0 {
 		note(cmd, "%s not shown; use --limit", count(more, "row"))
 	}
 	return s.report(cmd, "dry run: %d of %s would lose access, to %s and %s for publishing; nothing was changed",
-		v.Clients, count(v.Sessions, "client"), count(v.Subscriptions, "subscription"), count(v.Topics, "topic"))
+		v.Clients, count(v.Sessions, "client"), count(v.Subscriptions+v.Narrowed, "subscription"), count(v.Topics, "topic"))
 }
 
 func (s *session) aclExport() *cobra.Command {

@@ -3,6 +3,7 @@ package ctl
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -71,10 +72,22 @@ func (s *session) printLoginTest(cmd *cobra.Command, t nodeapi.LoginTested) erro
 			continue
 		}
 		err = rows(topic.action, topic.tested.Answers)
-		result += "; " + topic.action + map[bool]string{true: " is allowed", false: " is denied"}[topic.tested.Allowed]
+		result += "; " + topic.action + describeVerdict(topic.tested)
 	}
 	if err := errors.Join(err, p.end()); err != nil {
 		return err
 	}
 	return s.report(cmd, "%s", result)
+}
+
+func describeVerdict(t *nodeapi.TopicTested) string {
+	switch {
+	case t.DependsOn != nil:
+		return " depends on " + *t.DependsOn
+	case !t.Allowed:
+		return " is denied"
+	case len(t.Withheld) > 0:
+		return " is allowed, except for " + strings.Join(t.Withheld, ", ")
+	}
+	return " is allowed"
 }

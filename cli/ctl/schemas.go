@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -143,6 +144,7 @@ func (s *session) validationsCommand() *cobra.Command {
 	}
 	return group("validations", "Reject the messages that do not match a schema",
 		leaf("list", "List the validations with their counters", s.listValidations),
+		leaf("failures <name>", "Show why the latest invalid messages failed", s.listValidationFailures),
 		withSettings(add, 3), withSettings(update, 1),
 		leaf("delete <name>", "Delete a validation", func(cmd *cobra.Command, args []string) error {
 			if err := apiclient.Do(s.Lacewing.DeleteValidation(cmd.Context(), args[0])); err != nil {
@@ -190,6 +192,20 @@ func (s *session) listValidations(cmd *cobra.Command, _ []string) error {
 	p := s.table(cmd, "no validations", "NAME", "TOPICS", "SCHEMA", "MESSAGE TYPE", "ACTION", "REFUSE WILLS", "SOURCE", "PASSED", "FAILED")
 	for _, v := range a.Value.Items {
 		if err := p.row(v, v.Name, joinOrDash(v.Topics), v.Schema, orDash(&v.MessageType), v.FailureAction, v.RefuseWills, v.Source, v.Passed, v.Failed); err != nil {
+			return err
+		}
+	}
+	return p.end()
+}
+
+func (s *session) listValidationFailures(cmd *cobra.Command, args []string) error {
+	a, err := apiclient.Fetch[api.Validation](s.Lacewing.GetValidation(cmd.Context(), args[0]))
+	if err != nil {
+		return err
+	}
+	p := s.table(cmd, "no failures since the nodes started", "TIME", "CLIENT", "TOPIC", "REASON")
+	for _, f := range a.Value.Failures {
+		if err := p.row(f, f.At.Local().Format(time.DateTime), f.ClientId, f.Topic, f.Reason); err != nil {
 			return err
 		}
 	}

@@ -239,6 +239,23 @@ func (c Chain) RuleFor(client *engine.ClientInfo, action engine.Action, topic st
 	return fmt.Sprintf("%s, rule %d: %s %s %.200s", Describe(l.Username), i+1, r.Permission, r.Action, r.Topic)
 }
 
+// Needs implements engine.FactDependent.
+func (c Chain) Needs(client *engine.ClientInfo, action engine.Action, topic string, missing engine.Facts, verdict engine.Verdict) (needed engine.Facts) {
+	if !c.Disabled && c.View.HasAccessLists() {
+		needed = missing & engine.FactUsername
+	}
+	check := func(r *acl.Rules) engine.Verdict {
+		r = c.Style.forTopic(r, topic)
+		needed |= r.Needs(client, action, topic, missing, verdict)
+		if needed != 0 {
+			return engine.Ignore
+		}
+		return r.Authorize(client, action, topic)
+	}
+	c.decideWithNext(client, check, func() engine.Verdict { return check(c.Next) })
+	return needed
+}
+
 // GrantsByName implements engine.NameDependent.
 func (c Chain) GrantsByName(chosen engine.Names) bool {
 	found := c.Next.GrantsByName(chosen)

@@ -587,7 +587,7 @@ func (m *Monitor) repeatAlerts(at time.Time) (found []api.Trouble) {
 				n, describeRefusal(ev), ev.Peer.Addr().Unmap()),
 		}
 		if ev.Client.HasUsername {
-			t.Username = &ev.Client.Username
+			t.Username = new(maskToken(ev.Client.Username))
 		}
 		users.add(float64(n), t)
 	})
@@ -596,14 +596,16 @@ func (m *Monitor) repeatAlerts(at time.Time) (found []api.Trouble) {
 			return
 		}
 		ev := r.event
+		t := api.Trouble{Kind: api.TroubleKindRefusedTopics, Severity: api.Notice, ClientId: &id, Topic: &ev.Topic, Since: start(r), Figures: numbers{"refused": float64(n)}}
 		what := "to publish"
 		if ev.Kind == engine.SubscribeRefused {
-			what = "to subscribe"
+			what, t.Figures["subscribe"] = "to subscribe", 1
+			if ev.Client.HasUsername {
+				t.Username = &ev.Client.Username
+			}
 		}
-		deniedTopics.add(float64(n), api.Trouble{
-			Kind: api.TroubleKindRefusedTopics, Severity: api.Notice, ClientId: &id, Topic: &ev.Topic, Since: start(r), Figures: numbers{"refused": float64(n)},
-			Message: fmt.Sprintf("The access rules denied the client's attempts %s %d times in the last ten minutes.", what, n),
-		})
+		t.Message = fmt.Sprintf("The access rules denied the client's attempts %s %d times in the last ten minutes.", what, n)
+		deniedTopics.add(float64(n), t)
 	})
 	found = append(found, back.rows("%d clients are reconnecting repeatedly.")...)
 	found = append(found, peers.rows("Logins from %d addresses are being rejected repeatedly.")...)

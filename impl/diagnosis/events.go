@@ -146,6 +146,7 @@ func (l *eventLog) happened(ev engine.ClientEvent) {
 		e.kind = api.EventKindConnected
 	case engine.LoginRefused:
 		e.kind, e.reason = api.EventKindRefusedLogin, withDetail(ev.Code.String(), ev.Text)
+		ev.Client.Username = maskToken(ev.Client.Username)
 	case engine.ClientLeft:
 		end, known := disconnectReasons[ev.Reason]
 		if !known {
@@ -172,6 +173,14 @@ func (l *eventLog) happened(ev engine.ClientEvent) {
 	}
 	rest(&e)
 	l.ring.add(truncateEvent(e))
+}
+
+// maskToken hides a username that is a JSON Web Token. A token that was refused here may be valid elsewhere, or once a ban has ended.
+func maskToken(username string) string {
+	if strings.Contains(username, "eyJ") && strings.Count(username, ".") >= 2 { // its header begins with {"
+		return "(token)"
+	}
+	return username
 }
 
 // withDetail appends a detail to a reason, unless it only repeats the reason.

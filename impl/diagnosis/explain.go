@@ -3,7 +3,9 @@ package diagnosis
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -120,30 +122,44 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 			to = p.Node
 		}
 	}
+	silent := m.listSilentNodes(places)
 	c := probe{Topic: q.Topic, QoS: packet.QoS(conv.Deref(q.Qos)), Retain: conv.Deref(q.Retain), Size: *cmp.Or(q.Size, new(1)), Receiver: conv.Deref(q.Receiver)}
 	w := messagePath{Sure: true, Message: c}
 	if q.Publisher != nil {
+		query, isFound := publishQuery{Question: q}, from != ""
+		if !isFound {
+			query.LastLogin = m.lastLogin(ctx, *q.Publisher)
+		}
 		from = cmp.Or(from, to, m.o.Node)
 		if to != "" && to != from {
 			c.Peer = m.identity(to)
 		}
-		if w, err = askExplainPublish.AskOne(ctx, m.cluster, from, publishQuery{q, c}); err != nil {
+		query.Message = c
+		if !isFound && silent != "" {
+			m.explainSilence(&w, *q.Publisher, silent)
+			return api.Explanation{Arrives: "unsure", Steps: w.Steps}, nil
+		}
+		if w, err = askExplainPublish.AskOne(ctx, m.cluster, from, query); err != nil {
 			return out, err
 		}
 	} else {
 		from = cmp.Or(to, m.o.Node)
-		m.explainRules(&w)
+		if m.hooks(&w, nil); !w.Ended {
+			m.explainRules(&w)
+		}
 	}
 	recorded := !w.Ended && m.explainRecording(&w)
 	if !w.Ended { // other clients may get the message even if the receiver does not
 		if out.Receivers, err = m.receivers(ctx, w.Message, from); err != nil {
 			return out, err
 		}
-		if err = m.explainArrival(ctx, &w, from, to); err != nil {
+		if silent != "" && to == "" && (q.Receiver != nil || out.Receivers == 0) {
+			m.explainSilence(&w, c.Receiver, silent)
+		} else if err = m.explainArrival(ctx, &w, from, to); err != nil {
 			return out, err
 		}
 	}
-	if q.Receiver == nil && !w.Ended && out.Receivers == 0 && !recorded {
+	if q.Receiver == nil && !w.Ended && out.Receivers == 0 && !recorded && silent == "" {
 		w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, "", "no subscriber can currently receive %s", w.Message.Topic)
 	}
 	w.Later = w.Later || q.Receiver == nil && out.Receivers == 0 && recorded
@@ -159,6 +175,36 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 		out.Arrives = api.ExplanationArrives("yes")
 	}
 	return out, nil
+}
+
+// listSilentNodes names the nodes that may have sessions and have not answered, or returns "".
+func (m *Monitor) listSilentNodes(answered []admin.Of[clientPresence]) string {
+	names := conv.Map(m.cluster.Nodes(), admin.Node.Name)
+	if m.o.ClusterStatus != nil {
+		status, _ := m.o.ClusterStatus() // without a cluster, it has no members
+		for _, member := range status.Members {
+			names = append(names, member.Name)
+		}
+	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		if slices.ContainsFunc(answered, func(p admin.Of[clientPresence]) bool { return p.Node == name }) {
+			return true
+		}
+		isTiebreaker, _ := m.isTiebreaker(name)
+		return isTiebreaker
+	})
+	slices.Sort(names)
+	return joinFew(slices.Compact(names))
+}
+
+// explainSilence adds the step for a client that was not found while some nodes do not answer. id is "" for any subscriber.
+func (m *Monitor) explainSilence(w *messagePath, id, silent string) {
+	who := "the client's session"
+	if id == "" {
+		who = "a subscriber"
+	}
+	w.step(m, api.StepStageSession, api.StepOutcomeUnsure, id, "%s may be on a node that does not answer: %s", who, silent).Advice =
+		sprintfPtr("check the state of the nodes: lacewing ctl cluster status")
 }
 
 // explainReplay reports whether one of the receiver's subscriptions replays the message, and adds a step if so.
@@ -280,29 +326,45 @@ func (m *Monitor) explainForwarding(w *messagePath, from, to string, remote *mes
 type publishQuery struct {
 	Question api.Question
 	Message  probe
+	// LastLogin is the event of the latest login of a publisher that has no session, or nil.
+	LastLogin *api.Event `json:",omitempty"`
+}
+
+// predictPublisher returns a predictor for the publisher. isLogin reports whether it is based on a login that has taken place.
+func (m *Monitor) predictPublisher(q publishQuery) (p *engine.Predictor, isLogin bool) {
+	e, id, username := m.o.Engine, *q.Question.Publisher, q.Question.Username
+	if p = e.PredictSession(id); p != nil {
+		_, connected := e.Client(id)
+		if c, _ := p.Client(); connected || username == nil || c.HasUsername && c.Username == *username {
+			return p, true
+		}
+	}
+	c, missing := engine.ClientInfo{ClientID: id, Zone: engine.DefaultZoneName}, engine.FactUsername|engine.FactAddress|engine.FactLogin
+	if last := q.LastLogin; last != nil && (username == nil || *username == conv.Deref(last.Username)) {
+		username, isLogin, missing = last.Username, true, missing&^engine.FactUsername
+		if peer, err := netip.ParseAddrPort(conv.Deref(last.Address)); err == nil {
+			c.Peer, missing = peer, missing&^engine.FactAddress
+		}
+	}
+	if username != nil {
+		c.Username, c.HasUsername, missing = *username, true, missing&^engine.FactUsername
+	}
+	if tenant := tenantname.Prefix(id); e.HasTenant(tenant) {
+		c.Tenant, c.Mountpoint = tenant, topic.TenantPrefix+tenant+"/"
+	}
+	return e.PredictClient(c, missing), isLogin
 }
 
 // ownPublish explains the steps up to routing for a publisher on this node.
 func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath, _ error) {
 	w = messagePath{Sure: true, Message: p.Message}
 	e, id := m.o.Engine, *p.Question.Publisher
-	c, connected := e.Client(id)
-	if !connected {
-		c = engine.ClientInfo{ClientID: id, Zone: engine.DefaultZoneName}
-		if s, ok := e.Session(id); ok {
-			c.Username, c.HasUsername = s.Username, s.HasUsername
-		}
-		if p.Question.Username != nil {
-			c.Username, c.HasUsername = *p.Question.Username, true
-		}
-		if tenant := tenantname.Prefix(id); e.HasTenant(tenant) {
-			c.Tenant, c.Mountpoint = tenant, topic.TenantPrefix+tenant+"/"
-		}
-	}
+	predictor, isLogin := m.predictPublisher(p)
+	c, _ := predictor.Client()
 	if delay := topic.DelayLen(w.Message.Topic); c.Tenant != "" { // accept the stored name, as other commands do
 		w.Message.Topic = w.Message.Topic[:delay] + strings.TrimPrefix(w.Message.Topic[delay:], c.Mountpoint)
 	}
-	m.login(ctx, &w, &c, connected)
+	m.login(ctx, &w, &c, isLogin)
 	if w.Ended {
 		return w, nil
 	}
@@ -316,11 +378,11 @@ func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath
 	if c.Mountpoint != "" {
 		w.step(m, api.StepStageRewrite, api.StepOutcomeNote, id, "the client's mountpoint is %s, so the topic becomes %s", c.Mountpoint, w.Message.Topic)
 	}
-	m.mayPublish(ctx, &w, &c, w.Message.Topic, api.StepStagePublishRules)
+	m.mayPublish(&w, predictor, w.Message.Topic)
 	if w.Ended {
 		return w, nil
 	}
-	m.hooks(ctx, &w, &c)
+	m.hooks(&w, predictor)
 	if w.Ended {
 		return w, nil
 	}
@@ -328,7 +390,11 @@ func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath
 	switch {
 	case w.Reach.StoreFault:
 		_, fault := e.StoreStats()
-		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "the message must be persisted, but the store is rejecting writes: %v", fault).Advice = sprintfPtr("free disk space; QoS 0 messages are not affected")
+		advice := "free disk space; QoS 0 messages are not affected"
+		if errors.Is(fault, engine.ErrNoQuorum) {
+			advice = "start the nodes that are down, or repair the network between them: lacewing ctl cluster status"
+		}
+		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "the message must be persisted, but the store is rejecting writes: %v", fault).Advice = &advice
 	case w.Reach.LinkFull:
 		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "the queue for a node that needs the message is full (cluster.link.max_queue_bytes)")
 	case w.Reach.NotRetained != "" && w.Message.QoS > 0:
@@ -349,10 +415,10 @@ func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath
 }
 
 // login explains whether the publisher is connected, or could connect.
-func (m *Monitor) login(ctx context.Context, w *messagePath, c *engine.ClientInfo, connected bool) {
+func (m *Monitor) login(ctx context.Context, w *messagePath, c *engine.ClientInfo, isLogin bool) {
 	e, id := m.o.Engine, c.ClientID
-	if connected {
-		w.step(m, api.StepStageLogin, api.StepOutcomePasses, id, "the client has been connected since %s", c.ConnectedAt.UTC().Format(timeLayout))
+	if now, connected := e.Client(id); connected {
+		w.step(m, api.StepStageLogin, api.StepOutcomePasses, id, "the client has been connected since %s", now.ConnectedAt.UTC().Format(timeLayout))
 		return
 	}
 	if z, _ := e.Zone(c.Zone); z.EnableBan && e.Banned(id, c.Username, c.Peer.Addr()) {
@@ -360,13 +426,23 @@ func (m *Monitor) login(ctx context.Context, w *messagePath, c *engine.ClientInf
 		return
 	}
 	const what = "the client is not connected; the following steps apply once it connects"
+	if isLogin {
+		who := "without a username"
+		if c.HasUsername {
+			who = fmt.Sprintf("as user %q", c.Username)
+		}
+		if c.Peer.Addr().IsValid() {
+			who += " from " + c.Peer.Addr().Unmap().String()
+		}
+		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, "%s as it last did, %s, in zone %s", what, who, c.Zone)
+		return
+	}
 	isExternal := func(w engine.AuthWait) bool { return !isBuiltIn(w.Name) }
 	if slices.ContainsFunc(e.AuthWaits(), isExternal) { // an external service might count the attempt as a failed login
-		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, what).Advice = sprintfPtr("test its login with: lacewing ctl auth test")
+		w.step(m, api.StepStageLogin, api.StepOutcomeUnsure, id, what).Advice = sprintfPtr("test its login with: lacewing ctl auth test")
 		return
 	}
 	d, steps := e.ExplainLogin(ctx, &engine.ConnectRequest{ClientID: id, Username: c.Username, HasUsername: c.HasUsername, Peer: c.Peer, Zone: c.Zone, CleanStart: true})
-	c.Superuser = d.Superuser
 	if d.Result == engine.Allow {
 		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, what)
 		return
@@ -404,19 +480,23 @@ func (m *Monitor) limits(w *messagePath, c *engine.ClientInfo, z *engine.Zone) {
 }
 
 // mayPublish checks a topic against the access rules.
-func (m *Monitor) mayPublish(ctx context.Context, w *messagePath, c *engine.ClientInfo, name string, stage api.StepStage) {
-	allowed, steps := m.o.Engine.ExplainAccess(ctx, c, engine.ActionPublish, name)
-	if allowed {
-		s := w.step(m, stage, api.StepOutcomePasses, c.ClientID, "the client may publish to %s", name)
-		s.Rule = ruleOf(steps)
-		return
+func (m *Monitor) mayPublish(w *messagePath, p *engine.Predictor, name string) {
+	c, _ := p.Client()
+	say := func(outcome api.StepOutcome, format string, args ...any) *api.Step {
+		return w.step(m, api.StepStagePublishRules, outcome, c.ClientID, format, args...)
 	}
-	s := w.step(m, stage, api.StepOutcomeEnds, c.ClientID, "the client may not publish to %s%s", name, failureOf(m, steps))
-	s.Rule, s.Advice = ruleOf(steps), adviceFor(steps, "change the rule; the client's cached decision applies until it expires (acl_cache_ttl)")
-	if failureOf(m, steps) != "" {
-		s.Advice = sprintfPtr("check the server that has the access rules; lacewing ctl plugins list shows its state")
+	switch out := p.Publish(name, w.Message.QoS, w.Message.Retain); out.Verdict {
+	case engine.Allow:
+		say(api.StepOutcomePasses, "the client may publish to %s", name).Rule = ruleOf(out.Steps)
+	case engine.Deny:
+		s := say(api.StepOutcomeEnds, "the client may not publish to %s", name)
+		s.Rule, s.Advice = ruleOf(out.Steps), adviceFor(out.Steps, "change the rule; the client's cached decision applies until it expires (acl_cache_ttl)")
+	default:
+		say(api.StepOutcomeUnsure, "whether the client may publish to %s depends on %s", name, out.Missing).Advice = sprintfPtr(testLoginAdvice)
 	}
 }
+
+const testLoginAdvice = "test the topic with the client's credentials and address: lacewing ctl auth test"
 
 // adviceFor returns the advice for a denial, which is ofRules unless no rule could allow the topic.
 func adviceFor(steps []engine.AccessStep, ofRules string) *string {
@@ -435,35 +515,33 @@ func ruleOf(steps []engine.AccessStep) *string {
 	switch {
 	case s.Rule != "":
 		return &s.Rule
-	case s.Name == "" && len(steps) == 1 && s.Verdict != engine.Ignore && s.Err == nil:
-		return sprintfPtr("the rules returned by the client's login, or mqtt.acl_nomatch")
+	case s.ByLogin:
+		return sprintfPtr("the rules returned by the client's login")
 	}
 	return sprintfPtr("%s", cmp.Or(s.Name, "mqtt.acl_nomatch"))
 }
 
-func failureOf(m *Monitor, steps []engine.AccessStep) string {
-	if len(steps) > 0 && steps[len(steps)-1].Err != nil {
-		return ": the source of its access rules failed: " + m.o.Config().Hide(steps[len(steps)-1].Err.Error())
-	}
-	return ""
-}
-
-// hooks explains what the plugins' publish hooks do with the message.
-func (m *Monitor) hooks(ctx context.Context, w *messagePath, c *engine.ClientInfo) {
+// hooks explains what the plugins' publish hooks do with the message. p is nil if it has no publisher.
+func (m *Monitor) hooks(w *messagePath, p *engine.Predictor) {
 	msg := w.Message.message(m)
-	msg.Username, msg.HasUsername = c.Username, c.HasUsername
+	if msg.Inside = p == nil; p != nil {
+		c, _ := p.Client()
+		msg.Username, msg.HasUsername = c.Username, c.HasUsername
+	}
 	for _, h := range m.o.Engine.ForeseeHooks(&msg) {
 		switch {
 		case h.Unknown:
 			w.step(m, api.StepStageRewrite, api.StepOutcomeUnsure, "", "%s processes the message and may change or reject it", h.Name).Rule = &h.Name
 			continue
 		case h.Code.Failed():
-			w.step(m, api.StepStageRewrite, api.StepOutcomeEnds, c.ClientID, "%s rejects the message: %s", h.Name, cmp.Or(h.Why, h.Code.String())).Rule = &h.Name
+			w.step(m, api.StepStageRewrite, api.StepOutcomeEnds, w.Message.From, "%s rejects the message: %s", h.Name, cmp.Or(h.Why, h.Code.String())).Rule = &h.Name
 			return
 		}
 		if h.Topic != "" {
 			w.step(m, api.StepStageRewrite, api.StepOutcomePasses, "", "%s rewrites the topic to %s", h.Name, h.Topic).Rule = &h.Name
-			m.mayPublish(ctx, w, c, h.Topic, api.StepStagePublishRules)
+			if p != nil {
+				m.mayPublish(w, p, h.Topic)
+			}
 			if w.Ended {
 				return
 			}
@@ -517,8 +595,26 @@ func (m *Monitor) ownReceive(ctx context.Context, c probe) (w messagePath, err e
 			return w, err
 		}
 	}
-	m.explainDelivery(&w, s)
+	if m.explainDelivery(&w, s); w.Offline && !w.Ended {
+		m.explainReturn(&w)
+	}
 	return w, err
+}
+
+// explainReturn adds a step if the check at the receiver's next login may take the queued message away.
+func (m *Monitor) explainReturn(w *messagePath) {
+	id := w.Message.Receiver
+	p := m.o.Engine.PredictSession(id)
+	if p == nil {
+		return
+	}
+	switch out := p.Resume(w.Message.Topic); out.Verdict {
+	case engine.Deny:
+		s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the access rules now deny the client this topic, so the message is dropped when the client returns")
+		s.Rule, s.Advice = ruleOf(out.Steps), adviceFor(out.Steps, "to keep the queued messages, change the rule before the client returns")
+	case engine.Ignore:
+		w.step(m, api.StepStageReceiveRules, api.StepOutcomeUnsure, id, "whether the client may receive the message when it returns depends on %s", out.Missing).Advice = sprintfPtr(testLoginAdvice)
+	}
 }
 
 // joinFew joins the first three names and counts the rest.
@@ -534,6 +630,14 @@ func joinFew(names []string) string {
 func (m *Monitor) unmatched(ctx context.Context, w *messagePath, subs []engine.SubscriptionInfo) {
 	id, name := w.Message.Receiver, w.Message.Topic
 	c, connected := m.o.Engine.Client(id)
+	denial := func(filter string) []engine.AccessStep {
+		if p := m.o.Engine.PredictSession(id); p != nil {
+			if out := p.Access(engine.ActionSubscribe, filter); out.Verdict == engine.Deny {
+				return out.Steps
+			}
+		}
+		return nil
+	}
 	for _, u := range subs {
 		filter, _ := topic.CutLocal(u.Filter)
 		if _, replayed, isReplay := topic.CutReplay(filter); isReplay {
@@ -542,20 +646,16 @@ func (m *Monitor) unmatched(ctx context.Context, w *messagePath, subs []engine.S
 		if u.Suspended && topic.Match(filter, name) {
 			s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client's subscription to %s is suspended, because the access rules deny it", u.Name())
 			s.Advice = sprintfPtr("it works again when the rules allow it")
-			if connected {
-				if allowed, steps := m.o.Engine.ExplainAccess(ctx, &c, engine.ActionSubscribe, filter); !allowed {
-					s.Rule = ruleOf(steps)
-				}
+			if steps := denial(filter); steps != nil {
+				s.Rule = ruleOf(steps)
 			}
 			return
 		}
 	}
-	if connected {
-		if allowed, steps := m.o.Engine.ExplainAccess(ctx, &c, engine.ActionSubscribe, name); !allowed {
-			s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client has not subscribed to %s and is not allowed to%s", name, failureOf(m, steps))
-			s.Rule, s.Advice = ruleOf(steps), adviceFor(steps, "change the rule, then have the client subscribe again")
-			return
-		}
+	if steps := denial(name); connected && steps != nil {
+		s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client has not subscribed to %s and is not allowed to", name)
+		s.Rule, s.Advice = ruleOf(steps), adviceFor(steps, "change the rule, then have the client subscribe again")
+		return
 	}
 	if refused, matches := m.refusedSubscription(ctx, id, name); matches || refused != nil && len(subs) == 0 {
 		w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client's subscription to %s was rejected at %s", conv.Deref(refused.Topic), refused.At.UTC().Format(timeLayout)).Advice =

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -20,6 +21,15 @@ func (m *Monitor) eventsOf(ctx context.Context, id string, kind api.EventKind) (
 	}
 	slices.SortStableFunc(all, func(a, b api.Event) int { return b.At.Compare(a.At) })
 	return all
+}
+
+// lastLogin returns the event of a client's latest login, or nil if there is none or its username was shortened.
+func (m *Monitor) lastLogin(ctx context.Context, id string) *api.Event {
+	all := m.eventsOf(ctx, id, api.EventKindConnected)
+	if len(all) == 0 || strings.HasSuffix(conv.Deref(all[0].Username), "…") {
+		return nil
+	}
+	return &all[0]
 }
 
 // refusedSubscription returns the client's latest rejected subscription that matches a topic, or else its latest one, or nil.

@@ -464,3 +464,23 @@ func TestJoinMarks(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+// lostNode is a node that does not answer.
+type lostNode struct{ admin.Node }
+
+func (n lostNode) Ask(context.Context, string, any) (any, error) {
+	return nil, admin.NodeDownError(n.Name(), context.DeadlineExceeded)
+}
+
+func TestExplainWithLostNode(t *testing.T) {
+	here, there := newNode(t, "n0", "", nil), newNode(t, "n1", "", nil)
+	here.peers = []admin.Node{lostNode{there.local}}
+	here.connect("near")
+	there.connect("far", stays)
+	for _, q := range []api.Question{{Receiver: new("far")}, {Publisher: new("far")}, {Publisher: new("near")}} {
+		q.Topic = "a"
+		if x := here.explain(q); x.Arrives != "unsure" || !strings.Contains(x.Steps[len(x.Steps)-1].Message, "does not answer: n1@h") {
+			t.Errorf("got %+v", x)
+		}
+	}
+}

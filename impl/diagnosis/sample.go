@@ -305,7 +305,7 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 	c := api.Client{
 		ClientId: v.ClientID, Node: m.o.Node, Connected: v.Connected, Subscriptions: v.Subscriptions,
 		Queue: v.Queue, QueueBytes: conv.NonZero(v.QueueBytes64), QueueOnDisk: conv.NonZero(v.OnDisk), Inflight: v.Inflight, Dropped: droppedOf(v),
-		Withheld: conv.NonZero(v.Withheld),
+		Withheld: conv.NonZero(v.Withheld), LastWithheld: conv.NonZero(v.LastWithheld),
 	}
 	if v.HasUsername {
 		c.Username = &v.Username

@@ -602,7 +602,7 @@ var (
 	})
 	ValidationFailures = declare("validation_failures", Definition{
 		Severity: Warning, Title: "payloads fail the validation {subject}",
-		Lifetime: time.Minute, Page: "events",
+		Lifetime: time.Minute, Page: "schemas",
 		Cause:  "Within the last minute, a payload did not match its schema.",
 		Advice: "[Schemas and validation](../guides/schemas.md#finding-invalid-messages)",
 	})

@@ -164,7 +164,7 @@ func TestValidationComesBeforeAllEffects(t *testing.T) {
 		b.pub.Publish(m[0], m[1], true)
 		b.sub.Want(m[0], m[1])
 	}
-	if got := b.engine().Validations(); got[0] != (ValidationStats{"v", 2, 6}) || accepted.Load() != 3 {
+	if got := b.engine().Validations(); got[0].Passed != 2 || got[0].Failed != 6 || len(got[0].Failures) != 6 || accepted.Load() != 3 {
 		t.Errorf("got %+v, and %d accepted", got, accepted.Load())
 	}
 }
@@ -250,7 +250,7 @@ func TestDelayedMessagesAreCheckedOnArrival(t *testing.T) {
 		}
 	}
 	_, err := b.Engine.Publish(&engine.Message{Topic: name, Payload: []byte("junk")})
-	if got := b.engine().Validations()[0]; !errors.Is(err, packet.PayloadFormatInvalid) || got != (ValidationStats{"v", 4, 5}) {
+	if got := b.engine().Validations()[0]; !errors.Is(err, packet.PayloadFormatInvalid) || got.Passed != 4 || got.Failed != 5 || len(got.Failures) != 5 {
 		t.Errorf("got %v and %+v", err, got)
 	}
 }

@@ -8,7 +8,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"time"
 	"unicode"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -70,7 +72,34 @@ type checkList struct {
 // Key implements topic.Keyed.
 func (l *checkList) Key() string { return l.filter }
 
-type validationCounters struct{ passed, failed atomic.Int64 }
+// MaxValidationFailures is the number of recent failures that a validation keeps on each node.
+const MaxValidationFailures = 20
+
+// A ValidationFailure describes an invalid message.
+type ValidationFailure struct {
+	At              time.Time
+	ClientID, Topic string // both may be shortened
+	Reason          string // may quote the payload
+}
+
+type validationCounters struct {
+	passed, failed atomic.Int64
+
+	mu       sync.Mutex
+	failures []ValidationFailure // guarded by mu: oldest first
+}
+
+// countFailure counts an invalid message, and keeps its reason.
+func (c *validationCounters) countFailure(m *engine.Message, reason string) {
+	c.failed.Add(1)
+	f := ValidationFailure{time.Now(), fmt.Sprintf("%.200s", m.From), fmt.Sprintf("%.200s", m.Topic), reason}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.failures) == MaxValidationFailures {
+		c.failures = slices.Delete(c.failures, 0, 1)
+	}
+	c.failures = append(c.failures, f)
+}
 
 // loadChecks indexes the validations of s.file and the stored ones. They keep the counters that they had in old.
 func (s *ruleSet) loadChecks(old *ruleSet, view raftstore.View) {
@@ -233,14 +262,14 @@ func printable(c rune) rune {
 }
 
 func (s *ruleSet) reportFailure(c *check, m *engine.Message, reason string) {
-	c.failed.Add(1)
+	c.countFailure(m, reason)
 	outcome := "rejected"
 	if c.FailureAction == failureIgnore {
 		outcome = "delivered all the same"
 	}
-	// The reason may quote the payload, so only the publisher and rules get it.
+	// The reason may quote the payload, and every viewer can read alarms.
 	s.e.eventAlarms.Raise(alarm.ValidationFailures.NewFor(c.Name, fmt.Sprintf(
-		`invalid messages are %s, most recently from %.100q; see why with: lacewing ctl rules try 'SELECT reason FROM "$events/schema_validation_failed"'`, outcome, m.From)))
+		"invalid messages are %s, most recently from %.100q; the validation lists its latest failures with their reasons", outcome, m.From)))
 	s.emitFailure(c, m, reason)
 }
 
@@ -254,12 +283,15 @@ func (s *ruleSet) emitFailure(c *check, m *engine.Message, reason string) {
 type ValidationStats struct {
 	Name           string
 	Passed, Failed int64
+	Failures       []ValidationFailure `json:",omitempty"` // the latest ones
 }
 
 // Validations returns the counters of the validations, sorted by name.
 func (e *Engine) Validations() (all []ValidationStats) {
 	for _, c := range e.current.Load().checks {
-		all = append(all, ValidationStats{c.Name, c.passed.Load(), c.failed.Load()})
+		c.mu.Lock()
+		all = append(all, ValidationStats{c.Name, c.passed.Load(), c.failed.Load(), slices.Clone(c.failures)})
+		c.mu.Unlock()
 	}
 	return all
 }

@@ -71,7 +71,7 @@ func (s validatingSet) ValidateWill(m *engine.Message, quick bool) (invalid *eng
 			outcome = "the client was refused"
 			summary := "the will fails the validation " + f.Name
 			invalid = &engine.InvalidPayload{Summary: summary, Reason: summary + ": " + f.reason}
-			f.failed.Add(1)
+			f.countFailure(future, f.reason)
 			s.emitFailure(f.check, future, f.reason)
 		}
 		s.e.limited.Warn("will fails a validation", "clientid", m.From, "topic", future.Topic, "validation", f.Name)

@@ -303,6 +303,7 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 	for _, of := range results {
 		out.Sessions, out.Clients = out.Sessions+of.Sessions, out.Clients+of.Clients
 		out.Subscriptions, out.Topics = out.Subscriptions+of.Subscriptions, out.Topics+of.Topics
+		out.Narrowed, out.Queued = out.Narrowed+of.Narrowed, out.Queued+of.Queued
 		out.Items = append(out.Items, of.Items...)
 	}
 	slices.SortStableFunc(out.Items, func(a, b api.AccessLoss) int { return cmp.Compare(a.ClientId, b.ClientId) })

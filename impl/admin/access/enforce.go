@@ -159,7 +159,7 @@ func (s *Service) dryRunList(ctx context.Context, q listDryRun) (api.AccessDryRu
 func (s *Service) preview(ctx context.Context, rules *acl.Rules, list *raftstore.AccessList, limit int) (out api.AccessDryRun, err error) {
 	cfg := s.cluster.Config()
 	chain := accesslist.Chain{View: s.cluster.Store.View(), Disabled: !cfg.Bool(ListsKey), Trial: list, Next: rules, Style: accesslist.StyleOf(cfg)}
-	last := ""
+	last, lastQueue := "", ""
 	out.Sessions, err = s.cluster.Engine.PreviewAccess(ctx, Authorizer, chain, func(l engine.AccessLoss) {
 		if l.Client.ClientID != last {
 			out.Clients, last = out.Clients+1, l.Client.ClientID
@@ -169,12 +169,17 @@ func (s *Service) preview(ctx context.Context, rules *acl.Rules, list *raftstore
 			action, count = api.LossWill, &out.Topics
 		} else if l.Action == engine.ActionPublish {
 			action, count = api.LossPublish, &out.Topics
+		} else if len(l.Withheld) > 0 {
+			count = &out.Narrowed
 		}
 		*count++
+		if l.Queued > 0 && l.Client.ClientID != lastQueue {
+			out.Queued, lastQueue = out.Queued+l.Queued, l.Client.ClientID
+		}
 		if len(out.Items) < limit {
 			out.Items = append(out.Items, api.AccessLoss{
 				Node: s.cluster.NodeName(), ClientId: l.Client.ClientID, Username: l.Client.Username, Connected: l.Connected,
-				Action: action, Topic: l.Topic, Rule: l.Rule, Certain: l.Certain,
+				Action: action, Topic: l.Topic, Rule: l.Rule, Certain: l.Certain, Withheld: l.Withheld, Queued: l.Queued,
 			})
 		}
 	})

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
@@ -19,6 +17,8 @@ import (
 )
 
 const askRejects admin.Query[claim, bool] = "access.rejects"
+
+const assumedLoginText = "no password was given, so the topic is tested as if this username had logged in, without superuser rights or rules from its login"
 
 // claim asks a node whether it has a session that would keep a client out.
 type claim struct {
@@ -56,8 +56,13 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 	for _, step := range steps {
 		out.Login = append(out.Login, s.answer(nameOrSetting(step.Name, "allow_anonymous"), step.Decision.Result, step.Decision.Why, step.Took))
 	}
-	if !out.Allowed {
+	isAssumed := !out.Allowed
+	if isAssumed && (in.Topic == nil || in.Username == nil || conv.Deref(in.Password) != "") {
 		return out
+	}
+	if isAssumed { // an operator rarely knows the password of a device
+		d = engine.Decision{Result: engine.Allow, Attributes: d.Attributes}
+		out.Login = append(out.Login, s.answer("assumption", engine.Ignore, assumedLoginText, 0))
 	}
 	if step, err := s.Cluster.Engine.ExplainAdmission(&client, d); err != nil {
 		out.Allowed = false
@@ -65,7 +70,7 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 		return out
 	}
 	z, _ := s.Cluster.Engine.Zone(client.Zone)
-	isAnonymous := steps[len(steps)-1].Name == ""
+	isAnonymous := !isAssumed && steps[len(steps)-1].Name == ""
 	claimant := engine.NewClaimant(client.Username, d.VerifiedNames(client.ClientID, client.Username, false), isAnonymous, z.RejectOtherUser)
 	nodes, _ := askRejects.Ask(ctx, s.Cluster, "", claim{client.ClientID, *claimant}) // the response names the nodes that are missing
 	if slices.ContainsFunc(nodes, func(n admin.Of[bool]) bool { return n.Value }) {
@@ -80,63 +85,56 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 		return out
 	}
 	client.Superuser, client.Attributes = d.Superuser, d.Attributes
-	out.Publish = s.refusedByZone(z.ForeseePublish(*in.Topic, 0, false, 0))
-	if out.Publish == nil {
-		out.Publish = s.testTopic(ctx, &client, d.Rules, engine.ActionPublish, s.Cluster.Engine.MountTopic(client.Mountpoint, *in.Topic))
-	}
-	out.Subscribe = s.refusedByZone(z.ForeseeSubscribe(*in.Topic))
-	if out.Subscribe == nil {
-		out.Subscribe = s.testFilter(ctx, &client, d.Rules, *in.Topic)
-	}
+	p := s.Cluster.Engine.PredictLogin(ctx, client, d.Rules)
+	out.Publish, out.Subscribe = s.describe(s.predictPublish(p, &z, *in.Topic)), s.describe(p.Subscribe(*in.Topic))
 	return out
 }
 
-// refusedByZone returns the verdict for a reason code that precedes the access rules, or nil if it is no failure.
-func (s LoginTrial) refusedByZone(code packet.ReasonCode) *api.TopicTested {
-	if !code.Failed() {
-		return nil
+// predictPublish follows a topic, as the client sends it, through the zone's limits, the access rules and the plugins.
+func (s LoginTrial) predictPublish(p *engine.Predictor, z *engine.Zone, sent string) (out engine.Prediction) {
+	refuse := func(by, why string) engine.Prediction {
+		return engine.Prediction{Verdict: engine.Deny, Steps: append(out.Steps, engine.AccessStep{Name: by, Verdict: engine.Deny, Rule: why})}
 	}
-	why := fmt.Sprintf("%v: check the topic's wildcards, and the limits of the zone", code)
-	return &api.TopicTested{Answers: []api.AccessAnswer{s.answer("limits", engine.Deny, why, 0)}}
-}
-
-// testFilter is testTopic for the filter of a subscription as the client sends it.
-func (s LoginTrial) testFilter(ctx context.Context, c *engine.ClientInfo, own engine.Authorizer, sent string) *api.TopicTested {
-	_, filter, _, _ := topic.ParseShare(sent)
-	filter, _ = topic.CutLocal(filter)
-	start, filter, isReplay := topic.CutReplay(filter)
-	out := s.testTopic(ctx, c, own, engine.ActionSubscribe, c.Mountpoint+filter)
-	if isReplay && out.Allowed {
-		if replay := s.testTopic(ctx, c, own, engine.ActionReplay, engine.ReplayName(start, c.Mountpoint+filter)); !replay.Allowed {
-			return replay
+	if code := z.ForeseePublish(sent, 0, false, 0); code.Failed() {
+		return refuse("limits", fmt.Sprintf("%v: check the topic's wildcards, and the limits of the zone", code))
+	}
+	e := s.Cluster.Engine
+	c, _ := p.Client()
+	m := engine.Message{Topic: e.MountTopic(c.Mountpoint, sent), From: c.ClientID, Username: c.Username, HasUsername: c.HasUsername, At: time.Now()}
+	if out = p.Access(engine.ActionPublish, m.Topic); out.Verdict == engine.Deny {
+		return out
+	}
+	for _, h := range e.ForeseeHooks(&m) {
+		switch {
+		case h.Unknown:
+			out.Verdict, out.Missing = engine.Ignore, h.Name+", which may change or reject the message"
+		case h.Code.Failed():
+			return refuse(h.Name, cmp.Or(h.Why, h.Code.String()))
+		case h.Topic != "":
+			if target := p.Access(engine.ActionPublish, h.Topic); target.Verdict != engine.Allow {
+				target.Steps = append([]engine.AccessStep{{Name: h.Name, Rule: "the topic becomes " + h.Topic}}, target.Steps...)
+				return target
+			}
 		}
 	}
 	return out
 }
 
-// testTopic checks a topic against the rules returned by the login, then against the other ACL sources.
-func (s LoginTrial) testTopic(ctx context.Context, c *engine.ClientInfo, own engine.Authorizer, action engine.Action, name string) *api.TopicTested {
-	out := &api.TopicTested{Answers: []api.AccessAnswer{}}
-	if own != nil && !c.Superuser {
-		v := s.Cluster.Engine.Evaluate(own, c, action, name)
-		out.Answers = append(out.Answers, s.answer("login", v, "", 0))
-		if v != engine.Ignore {
-			out.Allowed = v == engine.Allow
-			return out
+func (s LoginTrial) describe(p engine.Prediction) *api.TopicTested {
+	out := &api.TopicTested{Allowed: p.Verdict == engine.Allow, DependsOn: conv.NonZero(p.Missing), Answers: []api.AccessAnswer{}}
+	for _, step := range p.Steps {
+		by, why := nameOrSetting(step.Name, "acl_nomatch"), step.Rule
+		if step.ByLogin {
+			by = "login"
 		}
-	}
-	allowed, steps := s.Cluster.Engine.ExplainAccess(ctx, c, action, name)
-	if n := len(steps); allowed && n > 0 && steps[n-1].Name == "" && action != engine.ActionReplay { // the engine does not know own
-		steps[n-1] = s.Cluster.Engine.ExplainNoMatch(c, action, own)
-		allowed = steps[n-1].Verdict == engine.Allow
-	}
-	out.Allowed = allowed
-	for _, step := range steps {
-		why := step.Rule
 		if step.Err != nil {
 			why = step.Err.Error()
 		}
-		out.Answers = append(out.Answers, s.answer(nameOrSetting(step.Name, "acl_nomatch"), step.Verdict, why, step.Took))
+		out.Answers = append(out.Answers, s.answer(by, step.Verdict, why, step.Took))
+	}
+	for _, part := range p.Withheld {
+		out.Withheld = append(out.Withheld, part.Filter)
+		out.Answers = append(out.Answers, s.answer("withheld", engine.Deny, part.Filter+" is not delivered: "+part.Rule, 0))
 	}
 	return out
 }

@@ -211,6 +211,11 @@ func (s Schemas) DeleteValidation(ctx context.Context, name string) error {
 
 // Validations lists the stored validations and those of this node's file, with the counters of all nodes.
 func (s Schemas) Validations(ctx context.Context) (api.ValidationList, error) {
+	return s.listValidations(ctx, "")
+}
+
+// listValidations is Validations with the latest failures of the named one.
+func (s Schemas) listValidations(ctx context.Context, detailed string) (api.ValidationList, error) {
 	out := api.ValidationList{Items: []api.Validation{}}
 	e, err := s.rules.current(ctx)
 	if err != nil {
@@ -222,25 +227,36 @@ func (s Schemas) Validations(ctx context.Context) (api.ValidationList, error) {
 	}
 	nodes, err := askValidations.Ask(ctx, s.rules.cluster, "", struct{}{})
 	passed, failed := map[string]int64{}, map[string]int64{}
+	var failures []api.ValidationFailure
 	for _, node := range nodes {
 		for _, counted := range node.Value {
 			passed[counted.Name] += counted.Passed
 			failed[counted.Name] += counted.Failed
+			if counted.Name != detailed {
+				continue
+			}
+			for _, f := range counted.Failures {
+				failures = append(failures, api.ValidationFailure{At: f.At.UTC(), Node: node.Node, ClientId: f.ClientID, Topic: f.Topic, Reason: f.Reason})
+			}
 		}
 	}
+	slices.SortFunc(failures, func(a, b api.ValidationFailure) int { return b.At.Compare(a.At) })
 	for _, v := range definitions {
 		out.Items = append(out.Items, api.Validation{
 			Name: v.Name, Topics: orEmpty(v.Topics), Schema: v.Schema, MessageType: v.MessageType, FailureAction: api.ValidationAction(v.FailureAction),
 			RefuseWills: v.RefuseWills, Source: origin(v.FromFile), Passed: passed[v.Name], Failed: failed[v.Name],
 			Etag: admin.ETag(s.rules.cluster.Store.View(), encodeDefinition(v.Validation)),
 		})
+		if v.Name == detailed {
+			out.Items[len(out.Items)-1].Failures = failures
+		}
 	}
 	return out, err
 }
 
-// Validation returns one validation.
+// Validation returns one validation with its latest failures.
 func (s Schemas) Validation(ctx context.Context, name string) (api.Validation, error) {
-	all, err := s.Validations(ctx)
+	all, err := s.listValidations(ctx, name)
 	i := slices.IndexFunc(all.Items, func(v api.Validation) bool { return v.Name == name })
 	if err != nil || i < 0 {
 		return api.Validation{}, cmp.Or(err, notFound("validation "+name))

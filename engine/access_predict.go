@@ -1,0 +1,290 @@
+package engine
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// Types for predictions; see [Predictor].
+type (
+	// Facts is a set of facts about a client.
+	Facts = permission.Facts
+	// A FactDependent Authorizer can tell whether missing facts matter to a request. Any other Authorizer is assumed to need all facts.
+	FactDependent = permission.FactDependent
+	// A FilterLister is a TopicRule that can name its topics.
+	FilterLister = permission.FilterLister
+	// A Withholding is a part of a subscription whose messages a rule hides.
+	Withholding = permission.Withholding
+)
+
+// The values of Facts.
+const (
+	FactUsername = permission.FactUsername
+	FactAddress  = permission.FactAddress
+	FactLogin    = permission.FactLogin // the superuser flag, the attributes and the certificate
+)
+
+// A Predictor runs the decisions of real requests for one client, and changes nothing. It is not safe for concurrent use.
+type Predictor struct {
+	x       *subject
+	missing Facts
+	direct  *directAnswers // nil if only stored answers are used
+}
+
+// A Prediction is the result of a [Predictor].
+type Prediction struct {
+	Verdict Verdict // Ignore means unknown
+	Missing string  // what an unknown verdict depends on
+	Steps   []AccessStep
+
+	Withheld []Withholding // of an allowed subscription
+}
+
+// PredictSession returns a Predictor for the present or the last login of a session on this node, or nil. It queries no source.
+func (e *Engine) PredictSession(clientID string) *Predictor {
+	if s := e.sessionOf(clientID); s != nil {
+		return e.subjectOf(s).predictor()
+	}
+	return nil
+}
+
+func (x *subject) predictor() *Predictor {
+	if x.isComplete {
+		return &Predictor{x: x}
+	}
+	return &Predictor{x: x, missing: FactAddress | FactLogin}
+}
+
+// PredictClient returns a Predictor for a client without a session, of which some facts are missing. It queries no source.
+func (e *Engine) PredictClient(c ClientInfo, missing Facts) *Predictor {
+	x := &subject{s: e.newSession(&StoredSession{}, nil), info: c, policy: e.policy(), answers: lastAnswers{new(atomic.Pointer[aclCache])}}
+	x.who = e.principalOf(&x.info, nil)
+	return &Predictor{x: x, missing: missing}
+}
+
+// PredictLogin returns a Predictor for a new login with the given rules, which may be nil. It queries the sources until ctx is done.
+func (e *Engine) PredictLogin(ctx context.Context, c ClientInfo, loginRules Authorizer) *Predictor {
+	p := e.PredictClient(c, 0)
+	p.x.who.Rules, p.direct = loginRules, &directAnswers{ctx: ctx}
+	return p
+}
+
+// Client returns what is known about the client, and the facts that are missing.
+func (p *Predictor) Client() (ClientInfo, Facts) { return p.x.info, p.missing }
+
+func (p *Predictor) answers() permission.Answers {
+	if p.direct != nil {
+		return p.direct
+	}
+	return p.x.answers
+}
+
+// Publish predicts the access decision for a message. name includes the mountpoint.
+func (p *Predictor) Publish(name string, qos packet.QoS, retain bool) Prediction {
+	return p.decide(permission.Request{Name: name, Action: ActionPublish, Options: permission.OptionsOf(qos, retain)})
+}
+
+// Access predicts the access decision for a topic or filter, whatever the QoS and the retain flag are. name includes the mountpoint.
+func (p *Predictor) Access(action Action, name string) Prediction {
+	return predictAnyOptions(func(qos packet.QoS, retain bool) Prediction {
+		return p.decide(permission.Request{Name: name, Action: action, Options: permission.OptionsOf(qos, retain && action == ActionPublish)})
+	})
+}
+
+// predictAnyOptions returns the prediction for QoS 0, or an unknown one if other options change its verdict.
+func predictAnyOptions(predict func(qos packet.QoS, retain bool) Prediction) Prediction {
+	first := predict(0, false)
+	for i := 1; i < 6 && first.Verdict != Ignore; i++ {
+		if predict(packet.QoS(i%3), i >= 3).Verdict != first.Verdict {
+			first.Verdict, first.Missing = Ignore, "the QoS or the retain flag"
+		}
+	}
+	return first
+}
+
+// Subscribe predicts the result of a SUBSCRIBE with a filter as the client sends it. It does not run the hooks of plugins.
+func (p *Predictor) Subscribe(sent string) Prediction {
+	e, c := p.x.s.e, &p.x.info
+	z, _ := e.Zone(c.Zone)
+	if code := z.ForeseeSubscribe(sent); code.Failed() {
+		return refusedBy(nil, "limits", code.String()+": check the topic's wildcards, and the limits of the zone")
+	}
+	_, filter, shared, _ := topic.ParseShare(sent)
+	replay, filter, _ := cutReplay(filter, shared) // ForeseeSubscribe has checked it
+	bare, _ := topic.CutLocal(topic.MountFilter(c.Mountpoint, filter))
+	out := predictAnyOptions(func(qos packet.QoS, _ bool) Prediction {
+		var requests []permission.Request
+		for _, name := range e.withOriginals(bare) {
+			requests = append(requests, permission.Request{Name: name, Action: ActionSubscribe, Options: permission.OptionsOf(qos, false)})
+		}
+		if replay != nil {
+			requests = append(requests, permission.Request{Name: replayName(replay.prefix + bare), Action: ActionReplay})
+		}
+		return p.decideAll(slices.Values(requests))
+	})
+	if out.Verdict == Deny {
+		return out
+	}
+	if _, code, reason := e.streamToReplay(bare); replay != nil && code.Failed() {
+		return refusedBy(out.Steps, "streams", reason)
+	}
+	if quota := e.reachedSubscriptionQuota(c.ClientID); quota != "" {
+		return refusedBy(out.Steps, "quota", quota)
+	}
+	if granted, _ := p.grant([]*sub{newSub(p.x.s, Subscription{Filter: bare})}); out.Verdict == Allow {
+		out.Withheld = granted.Withheld(bare, nil)
+	}
+	return out
+}
+
+func refusedBy(steps []AccessStep, by, why string) Prediction {
+	return Prediction{Verdict: Deny, Steps: append(steps, AccessStep{Name: by, Verdict: Deny, Rule: why})}
+}
+
+// reachedSubscriptionQuota describes the quota that would refuse the first subscription after a clean start, or returns "".
+func (e *Engine) reachedSubscriptionQuota(clientID string) string {
+	if s := e.sessionOf(clientID); s != nil && s.subs.len.Load() > 0 { // a clean start frees those
+		return ""
+	}
+	if e.hasMaxSubscriptions() {
+		return "the node has reached its maximum number of subscriptions"
+	}
+	e.sessions.mu.RLock()
+	defer e.sessions.mu.RUnlock()
+	if t := e.tenants.of(clientID); t != nil && !t.admits(&e.sessions, quotaSubscriptions, false) {
+		return "the tenant " + t.name + " has reached max_subscriptions"
+	}
+	return ""
+}
+
+// Resume predicts whether an offline session still has a message that it queues now, once the next login has checked the session.
+func (p *Predictor) Resume(name string) Prediction {
+	s := p.x.s
+	s.subMu.Lock()
+	subs := s.activeSubs()
+	isExcused := map[*sub]bool{}
+	for _, u := range subs {
+		isExcused[u] = u.assigned && !s.isOutdated(byRules|byClearedCache)
+	}
+	s.subMu.Unlock()
+
+	var allowed []*sub
+	for _, u := range subs {
+		out := Prediction{Verdict: Allow}
+		if !isExcused[u] && !p.x.isExempt(u) {
+			out = p.decideAll(u.requests)
+		}
+		if out.Verdict == Allow {
+			allowed = append(allowed, u)
+		} else if out.Verdict == Ignore && topic.Match(u.bare(), name) {
+			return out
+		}
+	}
+	ofTopic := p.decideAll(s.e.topicRequests(name))
+	if !screenOf(allowed).covers(name) || p.missing != 0 && ofTopic.Verdict == Ignore {
+		return ofTopic
+	}
+	switch granted, missing := p.grant(allowed); {
+	case len(missing) > 0:
+		return Prediction{Missing: unansweredText(missing[0].Entry)}
+	case granted.Hides(name):
+		return refusedBy(nil, "withheld", granted.HidingRule(name))
+	}
+	return Prediction{Verdict: Allow}
+}
+
+// grant returns the permissions that allowed subscriptions would get, and the answers that those still depend on.
+func (p *Predictor) grant(allowed []*sub) (granted *permission.Permissions, missing []permission.Question) {
+	x := p.x
+	listing := x.policy.List(x.who, p.answers())
+	granted = permission.New(listing)
+	for _, u := range allowed {
+		x.s.subMu.Lock()
+		described := x.describeSub(u)
+		x.s.subMu.Unlock()
+		g, needed := listing.Grant(described, p.answers())
+		granted, missing = granted.With(g), append(missing, needed...)
+	}
+	return granted, missing
+}
+
+// decideAll returns the prediction for the first request that is not allowed, or else for the first one.
+func (p *Predictor) decideAll(requests iter.Seq[permission.Request]) (first Prediction) {
+	for r := range requests {
+		out := p.decide(r)
+		if out.Verdict != Allow {
+			return out
+		}
+		if first.Verdict != Allow {
+			first = out
+		}
+	}
+	return first
+}
+
+// decide traces the decision of r, and checks whether a missing fact could change it.
+func (p *Predictor) decide(r permission.Request) Prediction {
+	x := p.x
+	d, steps := p.trace(x.who, r)
+	out := Prediction{Verdict: d.Verdict, Steps: steps}
+	if d.Stage == permission.Unanswered {
+		out.Missing = unansweredText(&x.policy.Entries[len(steps)])
+		return out
+	}
+	needed := x.policy.Needs(x.who, r, p.answers(), p.missing)
+	if needed == 0 && d.Verdict == Deny && d.Stage != permission.OutOfScope && x.s.e.HasLogins() {
+		needed = p.missing & FactLogin // it may be a superuser, or have rules of its own
+	}
+	if needed != 0 {
+		out.Verdict, out.Missing = Ignore, "the client's "+needed.String()
+	}
+	if out.Verdict == Deny && x.info.UnverifiedUsername {
+		trusted := x.info
+		trusted.UnverifiedUsername = false
+		if d, _ := p.trace(x.s.e.principalOf(&trusted, x.who.Rules), r); d.Verdict == Allow {
+			last := &steps[len(steps)-1]
+			last.Rule = strings.TrimPrefix(last.Rule+"; the username has this right, but the login has not verified it", "; ")
+		}
+	}
+	return out
+}
+
+func unansweredText(source *permission.Entry) string {
+	return "the answer of " + source.Name + ", which is not stored for this client"
+}
+
+// trace decides r, and records a step for each entry of the chain that is reached.
+func (p *Predictor) trace(who permission.Principal, r permission.Request) (d permission.Decision, steps []AccessStep) {
+	e, policy := p.x.s.e, &p.x.policy
+	began := e.now()
+	d = policy.Decide(who, r, p.answers(), func(entry *permission.Entry, v Verdict) {
+		step := AccessStep{Name: entry.Name, Verdict: v, Took: e.now().Sub(began)}
+		if p.direct != nil {
+			step.Err, p.direct.err = p.direct.err, nil
+		}
+		if namer, ok := entry.Rules.(RuleNamer); ok && v != Ignore {
+			// RuleFor knows no options, so it may find another rule than the one that has decided.
+			if c, own, _ := policy.Translate(who.Client, r); r.Action == ActionReplay || entry.Rules.Authorize(c, r.Action, own.Name) == v {
+				step.Rule = namer.RuleFor(c, r.Action, own.Name)
+			}
+		}
+		steps, began = append(steps, step), e.now()
+	})
+	isUnmatched := d.Stage == permission.Unlisted || d.Stage == permission.ByDefault
+	switch {
+	case d.Stage == permission.OutOfScope:
+		steps = append(steps, AccessStep{Name: "tenants", Verdict: Deny, Rule: "the topic is outside the client's tenant"})
+	case d.Stage == permission.ByLogin:
+		steps = append(steps, AccessStep{Verdict: d.Verdict, ByLogin: true})
+	case isUnmatched && r.Action != ActionReplay: // ACLNoMatch does not apply to a replay
+		steps = append(steps, stepWithoutEntry(d))
+	}
+	return d, steps
+}

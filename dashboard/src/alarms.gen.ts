@@ -39,5 +39,5 @@ export const alarmViews = new Map<string, ViewName>([
 	['tenant_quota', 'tenants'],
 	['username_unverified', 'acl'],
 	['users_unconfined', 'acl'],
-	['validation_failures', 'events'],
+	['validation_failures', 'schemas'],
 ])

@@ -2,6 +2,7 @@
 import { alarmViews } from './alarms.gen'
 import type { Schemas } from './api'
 import { cluster } from './cluster'
+import { can } from './login'
 import { to, type ViewName } from './route'
 import { allowed } from './shell/views'
 import { t } from './texts'
@@ -47,6 +48,8 @@ export function next({ kind, figures, client_id, username, topic, name = '' }: A
 	const step = t.now.next
 	const queue = kind === 'alarm' && /^dead_letters\.(.+)/.exec(name)?.[1]
 	if (queue && allowed('letters')) return { href: to('letters', queue), text: step.page(t.menu.letters) }
+	const validation = kind === 'alarm' && /^validation_failures\.(.+)/.exec(name)?.[1]
+	if (validation && allowed('schemas')) return { href: to('schemas', '', { failures: validation }), text: step.page(t.menu.schemas) }
 	const view = kind === 'alarm' ? alarmView(name) : kind === 'plugin_unhealthy' && pluginViews.get(name)
 	if (view && !allowed(view)) return undefined
 	if (view) return { href: to(view), text: step.page(t.menu[view]) }
@@ -56,6 +59,7 @@ export function next({ kind, figures, client_id, username, topic, name = '' }: A
 		case 'refused_logins':
 			return username ? { href: to('events', '', { username }), text: step.user } : { href: to('events', '', { kind: 'refused_login' }), text: step.events }
 		case 'refused_topics':
+			if (figures.subscribe) return client_id && can('operator') ? { href: to('acl', '', { tab: 'test', client_id, username, topic }), text: t.access.may } : { href: to('events', '', { kind: 'refused_subscribe' }), text: step.events }
 			return client_id ? { href: to('explain', '', { publisher: client_id, topic }), text: step.why } : { href: to('events', '', { kind: 'refused_publish' }), text: step.events }
 		case 'disk_full':
 		case 'memory_high':

@@ -119,3 +119,6 @@ export function sentence(message: string): string {
 	const text = /^[a-z]+ /.test(message) ? message[0]!.toUpperCase() + message.slice(1) : message
 	return /[.!?。]$/.test(text) ? text : text + '.'
 }
+
+/** Converts the UTC times in a sentence from the broker to the format and the time zone of all other times. */
+export const withLocalTimes = (text: string) => text.replace(/\b(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d(?::\d\d)?)(?: UTC|Z)/g, (_, day: string, clock: string) => moment(`${day}T${clock}Z`))

@@ -43,6 +43,10 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 	await step('an API key is added, changed and deleted', async () => {
 		await go('keys')
 		await button('Add API key').click()
+		await field('Key ID').fill('grafana')
+		await field('Expires').pressSequentially('0631') // without a year
+		await submit('Add')
+		await errorAt('Expires', /incomplete/)
 		await submit('Add', { 'Key ID': 'grafana', Expires: '2099-01-01' })
 		await see(/API listener, on port \d+/, dialog)
 		const secret = await dialog.locator('code').textContent()

@@ -31,6 +31,12 @@ export default async function ({ page, main, step, go, button, link, field, row,
 		await row('checked/#').waitFor()
 	})
 
+	await step('the count of a validation links to its failures', async () => {
+		await until(row('checked/#').getByRole('link'), () => call('POST', 'api/lacewing/v1/publish', { topic: 'checked/1', payload: 'no JSON' }))
+		await row('checked/#').getByRole('link').click()
+		await row('checked/1').filter({ hasText: /JSON/ }).first().waitFor()
+	})
+
 	await step('a sink is tested and created', async () => {
 		await go('sinks')
 		await link('New sink').click()

@@ -3,10 +3,11 @@
 import { computed, reactive, shallowRef, watch } from 'vue'
 import { unwrap, node } from '../api'
 import { useTask } from '../feedback'
-import { millis } from '../format'
+import { millis, plain } from '../format'
 import type { components } from '../gen/node'
+import { route } from '../route'
 import { t } from '../texts'
-import Badge from '../ui/Badge.vue'
+import Badge, { type Tone } from '../ui/Badge.vue'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
 import Field from '../ui/Field.vue'
@@ -15,7 +16,8 @@ import Table, { type Column } from '../ui/Table.vue'
 
 type Answer = components['schemas']['AccessAnswer'] & { to: string }
 const a = t.access
-const asked = reactive({ client_id: '', username: '', password: '', topic: '', address: '' })
+const { client_id = '', username = '', topic = '' } = route.value.query // an alert links here
+const asked = reactive({ client_id, username, password: '', topic, address: '' })
 const answer = shallowRef<components['schemas']['LoginTested']>()
 const { busy, error, run } = useTask()
 watch(asked, () => ([answer.value, error.value] = [undefined, '']))
@@ -28,10 +30,14 @@ const test = () =>
 		const result = await unwrap(node.POST('/auth/test', { body: { client_id, username: username || undefined, password: password || undefined, topic: topic || undefined, address: address || '127.0.0.1' } }))
 		if (before === JSON.stringify(asked)) answer.value = result
 	})
+function verdict(what: string, { allowed, depends_on, withheld }: Omit<components['schemas']['TopicTested'], 'answers'>): { what: string; tone: Tone; text: string } {
+	if (depends_on) return { what, tone: 'warning', text: a.depends_on(depends_on) }
+	if (withheld) return { what, tone: 'warning', text: a.except(plain(withheld.join(', '))) }
+	return allowed ? { what, tone: 'good', text: a.yes } : { what, tone: 'critical', text: a.no }
+}
 const verdicts = computed(() => {
 	const r = answer.value
-	if (!r) return []
-	return [{ what: a.log_in, yes: r.allowed }, ...(r.publish ? [{ what: a.publish, yes: r.publish.allowed }] : []), ...(r.subscribe ? [{ what: a.subscribe, yes: r.subscribe.allowed }] : [])]
+	return r ? [verdict(a.log_in, r), ...(r.publish ? [verdict(a.publish, r.publish)] : []), ...(r.subscribe ? [verdict(a.subscribe, r.subscribe)] : [])] : []
 })
 const answers = computed((): Answer[] => {
 	const r = answer.value
@@ -63,10 +69,10 @@ const columns: Column<Answer>[] = [
 	<Notice v-if="error" tone="critical">{{ error }}</Notice>
 	<Card v-else-if="answer" flush aria-live="polite">
 		<template #head>
-			<Badge v-for="v in verdicts" :key="v.what" :tone="v.yes ? 'good' : 'critical'">{{ v.what }}: {{ v.yes ? a.yes : a.no }}</Badge>
+			<Badge v-for="v in verdicts" :key="v.what" :tone="v.tone">{{ v.what }}: {{ v.text }}</Badge>
 			<span v-if="answer.superuser" class="warning">{{ a.superuser }}</span>
 		</template>
-		<Table :label="a.answer" :columns="columns" :rows="answers" :by="(r) => r.to + '\n' + r.by">
+		<Table :label="a.answer" :columns="columns" :rows="answers" :by="(r) => [r.to, r.by, r.why].join('\n')">
 			<template #answer="{ row }"><span :class="{ critical: row.answer === 'deny', quiet: row.answer === 'ignore' }">{{ a.answers[row.answer] }}</span></template>
 		</Table>
 	</Card>

@@ -32,6 +32,11 @@ const running = computed(() => job.value?.state === 'hashing' || job.value?.stat
 const params = () => ({ path: { id: job.value!.id } })
 
 const choose = (event: Event) => (file.value = (event.target as HTMLInputElement).files?.[0])
+/** Empties the picker, so that choosing the same file again reads it again. */
+function clear(event: Event) {
+	;(event.target as HTMLInputElement).value = ''
+	file.value = undefined
+}
 watch([file, existing, algorithm, saltPosition], () => ([job.value, faults.value, error.value] = [undefined, undefined, '']))
 const upload = (dry_run: boolean) =>
 	run(async () => {
@@ -57,7 +62,7 @@ const cancel = () => run(async () => void (job.value = await unwrap(lacewing.DEL
 			<pre class="code-block">{{ kind === 'username' ? 'username' : 'clientid' }},password{{ '\n' }}pump-0001,correct-horse</pre>
 			<div class="field">
 				<div class="label"><label :for="id">{{ d.file }}</label></div>
-				<input :id="id" type="file" accept=".csv,.json,.txt,.tsv" @change="choose" @click="($event.target as HTMLInputElement).value = ''" />
+				<input :id="id" type="file" accept=".csv,.json,.txt,.tsv" @change="choose" @click="clear" />
 			</div>
 			<Field v-model="existing" :label="d.existing" :choices="d.existing_choices" />
 			<Field v-if="existing === 'replace'" v-model="disconnect" :label="d.disconnect_replaced" type="flag" />

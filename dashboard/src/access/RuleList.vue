@@ -11,7 +11,7 @@ import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Field from '../ui/Field.vue'
 import Notice from '../ui/Notice.vue'
-import { dryRun } from './acl'
+import { consequences, dryRun } from './acl'
 import DryRun from './DryRun.vue'
 
 type Rule = Schemas['ListRule']
@@ -49,11 +49,8 @@ function parse(): Rule[] {
 const task = useTask()
 const result = shallowRef<Schemas['AccessDryRun']>()
 watch(draft, () => ([result.value, task.error.value] = [undefined, '']))
-const tryDraft = () =>
-	task.run(async () => {
-		const rules = parse()
-		result.value = await dryRun(username ? { user: { username, rules } } : { all_clients: { rules } })
-	})
+const preview = (rules: Rule[]) => dryRun(username ? { user: { username, rules } } : { all_clients: { rules } })
+const tryDraft = () => task.run(async () => void (result.value = await preview(parse())))
 
 function store(rules: Rule[]) {
 	const params = { header: base.value?.exists ? ifMatch(base.value) : { 'If-None-Match': '*' } }
@@ -61,13 +58,19 @@ function store(rules: Rule[]) {
 	if (rules.length) return unwrap(lacewing.PUT('/acl/users', { params, body: { items: [{ username, rules }] } }))
 	return unwrap(lacewing.DELETE('/acl/user', { params: { query: { username }, header: ifMatch(base.value) } })).catch(orNull)
 }
+async function apply(rules: Rule[]) {
+	const applied = await store(rules)
+	await stored.refresh()
+	restart()
+	result.value = undefined
+	return applied ? withPending([l.saved, ...applied.warnings].join(' '), applied) : l.saved
+}
 const save = () =>
 	task.run(async () => {
-		const applied = await store(parse())
-		await stored.refresh()
-		restart()
-		result.value = undefined
-		showToast(applied ? withPending([l.saved, ...applied.warnings].join(' '), applied) : l.saved)
+		const rules = parse()
+		const losses = can('operator') ? await preview(rules) : undefined // a provisioner may not see the clients
+		if (losses?.clients) await ask({ title: t.acl.apply_title, text: consequences(losses), action: t.acl.apply, danger: true, run: () => apply(rules) })
+		else showToast(await apply(rules))
 	})
 
 const unconfine = (username: string) =>

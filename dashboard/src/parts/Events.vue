@@ -3,7 +3,7 @@
 import { computed, ref, shallowRef } from 'vue'
 import { unwrap, lacewing, type Schemas } from '../api'
 import { attempt } from '../feedback'
-import { count, moment } from '../format'
+import { count, moment, plain } from '../format'
 import { poll } from '../poll'
 import { to } from '../route'
 import { t } from '../texts'
@@ -53,7 +53,7 @@ const more = () =>
 		exhausted.value = items.length < fetched
 	})
 
-const reasonOf = (row: Row) => [row.by && t.events.by[row.by], row.reason, row.reason_code && `0x${row.reason_code.toString(16)}`].filter(Boolean).join(' · ')
+const reasonOf = (row: Row) => [row.by && t.events.by[row.by], row.kind === 'refused_login' && row.username && `${t.clients.username}: ${plain(row.username)}`, row.reason, row.reason_code && `0x${row.reason_code.toString(16)}`].filter(Boolean).join(' · ')
 
 const all: Column<Row>[] = [
 	{ id: 'at', head: t.events.at, text: (e) => moment(e.at), from: 'm' },

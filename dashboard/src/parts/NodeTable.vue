@@ -3,7 +3,7 @@
 import { computed } from 'vue'
 import type { Schemas } from '../api'
 import { cluster } from '../cluster'
-import { bytes, count, rate, share, span } from '../format'
+import { bytes, count, rate, share, span, withLocalTimes } from '../format'
 import { t } from '../texts'
 import Badge, { type Tone } from '../ui/Badge.vue'
 import Meter from '../ui/Meter.vue'
@@ -51,9 +51,10 @@ const columns: Column<Node>[] = [
 			<Badge v-if="!row.running" tone="critical">{{ c.down_node }}</Badge>
 			<Badge v-else-if="row.disk_fault" tone="critical">{{ c.disk_fault }}</Badge>
 			<Badge v-else-if="row.draining" tone="warning">{{ row.drained ? c.drained : c.draining }}</Badge>
+			<Badge v-else-if="row.state && c.limited_states[row.state]" :tone="row.state === 'degraded' ? 'warning' : 'critical'">{{ c.limited_states[row.state] }}</Badge>
 			<Badge v-else tone="good">{{ c.running }}</Badge>
 			<p v-if="row.tiebreaker" class="quiet small phone">{{ c.tiebreaker }}</p>
-			<p v-if="row.disk_fault || row.note" class="quiet small">{{ row.disk_fault ?? row.note }}</p>
+			<p v-if="row.disk_fault || row.note" class="quiet small">{{ withLocalTimes(row.disk_fault ?? row.note!) }}</p>
 		</template>
 		<template #replication="{ row }">
 			<Badge v-if="replication(row).tone" :tone="replication(row).tone">{{ replication(row).text }}</Badge>

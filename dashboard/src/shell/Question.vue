@@ -27,7 +27,9 @@ async function submit() {
 		const typed = values[name]!
 		if (trims && typed !== value && typed !== typed.trim()) [values[name], wasTrimmed] = [typed.trim(), true]
 	}
-	errors.value = Object.fromEntries(fields.map(({ name, check, props }) => [name, (props.required && !values[name] ? t.common.required : check?.(values[name]!, values)) || undefined]))
+	// A browser reports an incomplete or impossible date as an empty value, which would mean "never".
+	const isUnreadable = (name: string) => document.querySelector<HTMLInputElement>(`dialog [data-field="${name}"] input`)?.validity.badInput
+	errors.value = Object.fromEntries(fields.map(({ name, check, props }) => [name, (isUnreadable(name) && t.common.invalid_date) || (props.required && !values[name] ? t.common.required : check?.(values[name]!, values)) || undefined]))
 	if (!Object.values(errors.value).some(Boolean)) {
 		await run(async () => {
 			const found = await q.warn?.(values)
@@ -48,7 +50,7 @@ async function submit() {
 <template>
 	<Dialog :title="q.title" :wide="isLong" :class="{ columns: isLong }" :busy="busy" :edited="fields.some(({ name, value }) => values[name] !== value)" @close="close(false)" @submit="submit">
 		<p v-if="q.text" class="quiet">{{ q.text }}</p>
-		<Field v-for="{ name, props } in fields" :key="name" v-model="values[name]" v-bind="props" :error="errors[name]" @update:model-value="errors[name] = undefined" />
+		<Field v-for="{ name, props } in fields" :key="name" v-model="values[name]" v-bind="props" :data-field="name" :error="errors[name]" @update:model-value="errors[name] = undefined" />
 		<Notice v-if="error" tone="critical">{{ error }}</Notice>
 		<Notice v-else-if="warning" tone="warning">{{ warning }}</Notice>
 		<template #buttons>

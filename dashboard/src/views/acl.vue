@@ -2,12 +2,12 @@
 // The access rules of the cluster: an editor with a dry run, the history, and a test for one client.
 import { computed, ref, shallowRef, watch } from 'vue'
 import AccessTest from '../access/AccessTest.vue'
-import { dryRun, summary } from '../access/acl'
+import { consequences, dryRun } from '../access/acl'
 import DryRun from '../access/DryRun.vue'
 import UserLists from '../access/UserLists.vue'
 import { withPending } from '../actions'
 import { ifMatch, lacewing, node, unwrap, type Schemas } from '../api'
-import { useDraft } from '../drafts'
+import { confirmDiscard, useDraft } from '../drafts'
 import { ask, attempt, useTask } from '../feedback'
 import { count, moment, plain } from '../format'
 import { can } from '../login'
@@ -62,7 +62,7 @@ async function apply() {
 	if (!result.value) return
 	await ask({
 		title: a.apply_title,
-		text: summary(result.value),
+		text: consequences(result.value),
 		action: a.apply,
 		danger: result.value.clients > 0,
 		fields: { comment },
@@ -71,10 +71,11 @@ async function apply() {
 }
 const rollBack = (version: number) =>
 	attempt(async () => {
+		if (edited.value && !(await confirmDiscard())) return
 		const losses = await dryRun({ version })
 		await ask({
 			title: version ? a.rollback_title(version) : a.files_title,
-			text: summary(losses),
+			text: consequences(losses),
 			action: a.rollback,
 			danger: losses.clients > 0,
 			fields: { comment },
@@ -112,6 +113,7 @@ const examples = ['{allow, all, pubsub, ["devices/%u/#"]}.', '{allow, {user, "ba
 		<template #status><Badge v-if="data">{{ data.source === 'cluster' ? a.numbered(data.version) : a.sources[data.source] }}</Badge></template>
 		<Notice v-if="data && !data.consistent" tone="critical">{{ a.differ }}</Notice>
 		<Segments v-model="tab" :label="t.menu.acl" :choices="tabs" tabs />
+		<Notice v-if="tab === 'test' && edited" tone="warning">{{ a.draft_unused }}</Notice>
 		<AccessTest v-if="tab === 'test'" />
 		<UserLists v-else-if="tab === 'users'" />
 		<Card v-else-if="tab === 'history'" flush>

@@ -58,6 +58,7 @@ const facts = computed(() => {
 		{ name: p.session, value: d.persistent ? (d.expiry === undefined ? p.forever : p.outlives(span(d.expiry))) : p.ends },
 		{ name: p.session_since, value: moment(d.session_since) },
 		!!d.withheld && { name: p.withheld, value: count(d.withheld) },
+		!!d.last_withheld && { name: p.last_withheld, client: d.last_withheld },
 		!!d.queue_on_disk && { name: p.on_disk, value: count(d.queue_on_disk) },
 		d.queue > 0 && { name: c.age, value: span(d.age), about: c.about.age },
 		{ name: p.will, client: d.will_topic },

@@ -3,7 +3,7 @@
 import { computed, reactive, ref, shallowRef, watch } from 'vue'
 import { unwrap, lacewing, type Schemas } from '../api'
 import { useTask } from '../feedback'
-import { count } from '../format'
+import { count, withLocalTimes } from '../format'
 import Name from '../ui/Name.vue'
 import { refine, route, to } from '../route'
 import { t } from '../texts'
@@ -81,7 +81,7 @@ const verdicts = { yes: 'good', no: 'critical', later: 'warning', unsure: 'warni
 					<span><Icon :name="outcomes[step.outcome]" :class="step.outcome === 'note' ? 'quiet' : outcomes[step.outcome]" /><span class="unseen">{{ w.outcomes[step.outcome] }}</span> {{ w.stages[step.stage] }}</span>
 					<div class="grow">
 						<a v-if="step.client_id" :href="to('client', step.client_id)"><Name :text="step.client_id" /></a>
-						<span :class="{ critical: step.outcome === 'ends' }">{{ step.message }}</span>
+						<span :class="{ critical: step.outcome === 'ends' }">{{ withLocalTimes(step.message) }}</span>
 						<p v-if="step.rule"><span class="quiet">{{ w.rule }}</span> <Name :text="step.rule" whole /></p>
 						<p v-if="step.advice" class="quiet"><Icon name="arrow" /> {{ step.advice }}</p>
 					</div>

@@ -99,6 +99,13 @@ const unsubscribe = (filter: string) =>
 		filters.value = filters.value.filter((other) => other.filter !== filter)
 		return ''
 	})
+/** Throws if the access rules drop a message. Only MQTT 5 with QoS 1 tells the client itself. */
+async function checkAccess({ topic, qos, retain }: { topic: string; qos: number; retain: boolean }) {
+	const { steps } = await unwrap(lacewing.POST('/explain', { body: { topic, qos, retain, publisher: own.client } })).catch(() => ({ steps: [] }))
+	const isConnected = steps[0]?.outcome === 'passes' // otherwise the broker knows this client by another ID
+	const denial = steps.find(({ stage, outcome }) => stage === 'publish_rules' && outcome === 'ends')
+	if (isConnected && denial) throw new Error(m.denied_by(plain(denial.rule ?? '')))
+}
 const publish = () =>
 	run(async () => {
 		const message = { topic: sent.topic, payload: new TextEncoder().encode(sent.payload), qos: Number(sent.qos), retain: sent.retain === 'true' }
@@ -110,6 +117,7 @@ const publish = () =>
 		const sending = client!.publish(message)
 		keep(message, 'out') // list it before the broker delivers it back
 		const code = await sending
+		if (!message.qos || own.version !== '5') await checkAccess(message)
 		return code === 0x10 ? m.no_subscribers : message.qos ? m.acknowledged : m.published
 	})
 const qos = ['0', '1']

@@ -1,10 +1,11 @@
 <script setup lang="ts">
 // The schemas of payloads, and the validations that apply them to topics.
 import { shallowRef } from 'vue'
-import { ifMatch, lacewing, unwrap, type Schemas } from '../api'
+import { ifMatch, lacewing, orNull, unwrap, type Schemas } from '../api'
 import { ask } from '../feedback'
-import { count, plain } from '../format'
+import { count, moment, plain } from '../format'
 import { poll } from '../poll'
+import { parameter, to } from '../route'
 import SchemaDialog from '../rules/SchemaDialog.vue'
 import { t } from '../texts'
 import { splitFilters } from '../topics/filters'
@@ -20,6 +21,8 @@ type Validation = Schemas['Validation']
 const s = t.schemas
 const schemas = poll(async (signal) => (await unwrap(lacewing.GET('/schemas', { signal }))).items, 30)
 const validations = poll(async (signal) => (await unwrap(lacewing.GET('/validations', { signal }))).items)
+const examined = parameter('failures', '')
+const failures = poll(async (signal) => !!examined.value && unwrap(lacewing.GET('/validations/{name}', { params: { path: { name: examined.value } }, signal })).catch(orNull), 5, [examined])
 const edited = shallowRef<{ schema?: Schema }>()
 const storedSchemas = () => schemas.data.value?.filter(({ source }) => source === 'api').map(({ name }) => name) ?? []
 
@@ -41,7 +44,13 @@ const validationColumns: Column<Validation>[] = [
 	{ id: 'schema', head: s.schema, text: (r) => `${r.schema} ${r.message_type}`, from: 'm' },
 	{ id: 'action', head: s.action, text: (r) => s.actions[r.failure_action], from: 'l' },
 	{ id: 'passed', head: s.passed, text: (r) => count(r.passed), numeric: true, from: 'm' },
-	{ id: 'failed', head: s.failed, text: (r) => count(r.failed), numeric: true },
+	{ id: 'failed', head: s.failed, numeric: true },
+]
+const failureColumns: Column<Schemas['ValidationFailure']>[] = [
+	{ id: 'at', head: t.events.at, text: (f) => moment(f.at), from: 'm' },
+	{ id: 'client', head: t.clients.client, name: (f) => f.client_id, link: (f) => to('client', f.client_id), from: 'm' },
+	{ id: 'topic', head: t.topics.topic, name: (f) => f.topic, wraps: true },
+	{ id: 'reason', head: t.events.why, text: (f) => plain(f.reason), wraps: true },
 ]
 
 function checkName(name: string) {
@@ -99,6 +108,10 @@ const remove = (path: '/schemas/{name}' | '/validations/{name}', row: Schema | V
 		<Card :title="s.validations" flush>
 			<template #actions><button type="button" :disabled="!storedSchemas().length" @click="editValidation()"><Icon name="plus" />{{ s.new_validation }}</button></template>
 			<Table :label="s.validations" :columns="validationColumns" :rows="validations.data.value" :by="(r) => r.name" :none="s.no_validations" icon="shield">
+				<template #failed="{ row }">
+					<a v-if="row.failed" :href="to('schemas', '', { failures: row.name })" :title="s.failures_of(row.name)">{{ count(row.failed) }}</a>
+					<template v-else>0</template>
+				</template>
 				<template #actions="{ row }">
 					<span v-if="row.source === 'file'" class="quiet small" :title="t.common.from_file">{{ s.in_file }}</span>
 					<template v-else>
@@ -107,6 +120,9 @@ const remove = (path: '/schemas/{name}' | '/validations/{name}', row: Schema | V
 					</template>
 				</template>
 			</Table>
+		</Card>
+		<Card v-if="failures.data.value" :title="s.failures_of(failures.data.value.name)" flush>
+			<Table :label="s.failures_of(failures.data.value.name)" :columns="failureColumns" :rows="failures.data.value.failures ?? []" :by="(f) => f.at + f.node" :none="s.no_failures" limited />
 		</Card>
 		<SchemaDialog v-if="edited" :schema="edited.schema" :taken="schemas.data.value?.map(({ name }) => name) ?? []" @close="finish" />
 	</Page>

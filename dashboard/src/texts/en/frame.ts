@@ -155,6 +155,7 @@ export default {
 		name: 'Name',
 		name_rule: 'Enter a name that consists of letters, digits, hyphens and underscores.',
 		optional: 'Optional',
+		invalid_date: 'This date is incomplete or does not exist.',
 		required: 'Enter a value.',
 		not_set: 'Not set',
 		unit_of: (label: string) => `Unit of ${label}`,

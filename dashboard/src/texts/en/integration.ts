@@ -63,6 +63,8 @@ export default {
 		message_type: 'Message type',
 		message_type_about: 'Only for Protobuf.',
 		action: 'Invalid messages',
+		failures_of: (name: string) => `Latest failures of ${name}`,
+		no_failures: 'No failures since the nodes started.',
 		actions: { drop: 'Drop', disconnect: 'Drop and disconnect', ignore: 'Deliver and count' },
 		refuse_wills: 'Refuse clients whose will is invalid',
 		passed: 'Passed',

@@ -135,6 +135,7 @@ export default {
 	cluster: {
 		no_majority: 'The cluster has no quorum. Clients are still served, but settings, users and bans cannot be changed.',
 		no_majority_replicated: 'The cluster has no quorum. Persistent sessions may be unavailable, and settings, users and bans cannot be changed.',
+		limited_states: { degraded: 'Degraded', isolated: 'Isolated', closed: 'Not serving', waiting: 'Not serving', retired: 'Retired' } as Record<string, string | undefined>,
 		down_node: 'Down',
 		draining: 'Draining',
 		leader: 'Leader',
@@ -201,7 +202,7 @@ export default {
 		taken_back: 'The node is accepting clients again.',
 		leave: 'Remove',
 		leave_title: (node: string) => `Remove ${node} from the cluster?`,
-		leave_means: 'Its clients and sessions first move to the other nodes. It then runs as a single node, without the cluster’s users, bans and settings. It does not rejoin automatically.',
+		leave_means: 'Its clients and sessions first move to the other nodes. It is then retired, and refuses all clients. With static or DNS discovery, it rejoins when you restart it.',
 		dismiss: 'Force remove',
 		dismiss_title: (node: string) => `Remove ${node} from the cluster while it is down?`,
 		dismiss_means: 'Sessions and messages that are stored only on this node will be lost. Do this only if the node will not come back.',

@@ -155,6 +155,7 @@ const zh: typeof en = {
 		name: '名称',
 		name_rule: '请输入由字母、数字、连字符和下划线组成的名称。',
 		optional: '可选',
+		invalid_date: '该日期不完整或不存在。',
 		required: '请填写此项。',
 		not_set: '未设置',
 		unit_of: (label) => `${label}的单位`,

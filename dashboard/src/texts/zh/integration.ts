@@ -64,6 +64,8 @@ const zh: typeof en = {
 		message_type: '消息类型',
 		message_type_about: '仅用于 Protobuf。',
 		action: '无效消息',
+		failures_of: (name) => `${name} 最近的失败`,
+		no_failures: '节点启动以来没有失败。',
 		actions: { drop: '丢弃', disconnect: '丢弃并断开连接', ignore: '投递并计数' },
 		refuse_wills: '拒绝遗嘱无效的客户端',
 		passed: '通过',

@@ -175,6 +175,7 @@ const zh: typeof en = {
 	cluster: {
 		no_majority: '集群未达到法定人数。客户端仍可使用，但无法修改设置、用户或封禁。',
 		no_majority_replicated: '集群未达到法定人数。持久会话可能不可用，也无法修改设置、用户或封禁。',
+		limited_states: { degraded: '降级', isolated: '已隔离', closed: '未提供服务', waiting: '未提供服务', retired: '已退役' },
 		down_node: '停机',
 		draining: '排空中',
 		leader: '领导者',
@@ -241,7 +242,7 @@ const zh: typeof en = {
 		taken_back: '该节点已接受客户端。',
 		leave: '移除',
 		leave_title: (node) => `将 ${node} 移出集群？`,
-		leave_means: '其客户端和会话先转到其他节点。之后它独立运行，不再有集群的用户、封禁和设置，直到重新加入。',
+		leave_means: '其客户端和会话先转到其他节点。之后它将退役，并拒绝所有客户端。使用静态或 DNS 发现时，重启后它会重新加入。',
 		dismiss: '强制移除',
 		dismiss_title: (node) => `在 ${node} 停机时将其移出集群？`,
 		dismiss_means: '仅存于其磁盘的会话和消息将从集群中丢失。请在确定该机器不会恢复时使用。',

@@ -4,7 +4,7 @@ import type en from '../en/traffic'
 const zh: typeof en = {
 	actions: {
 		kick: { verb: '踢出', one: (who) => `踢出 ${who}？`, all: (n) => `踢出 ${n} 个客户端？`, means: '连接将断开。多数客户端会立即重连。' },
-		ban: { verb: '封禁', one: (who) => `封禁 ${who}？`, all: (n) => `封禁 ${n} 个客户端？`, means: '连接将断开，并在此期间拒绝新的连接。可在“封禁”中解除。' },
+		ban: { verb: '封禁', one: (who) => `封禁 ${who}？`, all: (n) => `封禁 ${n} 个客户端？`, means: '连接将断开，并在此期间拒绝该客户端 ID。如果客户端每次连接都使用新的 ID，请在“封禁”中封禁其用户名或地址。' },
 		end_session: {
 			verb: '结束会话',
 			one: (who) => `结束 ${who} 的会话？`,
@@ -87,6 +87,7 @@ const zh: typeof en = {
 		unsubscribe_means: (filter) => `将取消该客户端对 ${filter} 的订阅，客户端不会得到通知。`,
 		limit: (n) => `上限 ${n}`,
 		on_disk: '磁盘上的排队消息',
+		last_withheld: '最近被屏蔽的主题',
 		withheld: '被访问规则屏蔽的消息',
 		in_total: (n) => `累计 ${n}`,
 		connection: '连接与会话',
@@ -213,6 +214,7 @@ const zh: typeof en = {
 		subscribed: (filter) => `已订阅 ${filter}。`,
 		publish: '发布',
 		published: '已发布。',
+		denied_by: (rule) => `消息被丢弃，因为访问规则拒绝了它：${rule}`,
 		acknowledged: '已发布并确认。',
 		no_subscribers: '已确认，但没有人订阅该主题。',
 		retain: '保留',

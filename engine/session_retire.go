@@ -78,7 +78,7 @@ func (e *Engine) endWithoutWill(s *Session, account Account) bool {
 		}
 		isKilled := e.killIf(b, s, func(r recordEdit) bool {
 			// A will that is due has a place in the line of its client ID, which only its own path may release. The WillCheck drops it.
-			if isOffline(r) && !s.will.isDue() {
+			if isOffline(r) && !r.status().willWaits {
 				r.dropWill()
 			}
 			return isOffline(r)

@@ -408,6 +408,8 @@ func zoneKeys() []Key {
 			Doc: "Attributes that the clients of this zone's listeners get when they connect, as NAME = EXPRESSION pairs separated by semicolons, such as site = nth(1, tokens(clientid, '-')). docs/reference/access-rules.md lists the variables and functions."}),
 		z(Key{Name: "enable_acl", Type: Flag, Default: "on", Named: map[string]string{"internal": "off"}, Guards: Topics, Permissive: "false",
 			Doc: "Whether access rules (ACL) are checked for this zone's clients."}),
+		z(Key{Name: "acl_wide_filters", Type: Flag, Default: "off", Unlisted: true, Guards: Topics, Permissive: "true",
+			Doc: "Whether a filter that is wider than the client's allow rules, such as #, is granted. The client then receives only the topics that the rules allow. It has no effect with the defaults of EMQ or EMQX."}),
 		z(Key{Name: "enable_ban", Type: Flag, Default: "on", Guards: Logins, Permissive: "false",
 			Doc: "Whether banned clients are refused."}),
 		z(Key{Name: "enable_stats", Type: Flag, Default: "on", Guards: Nothing, V2: []V2{

@@ -20,6 +20,7 @@ type Zone struct {
 	AuthPlugins          string // comma-separated, without the prefix emq_ or emqx_
 	ClientAttributes     string
 	EnableACL            bool
+	ACLWideFilters       bool
 	EnableBan            bool
 	EnableStats          bool
 	ACLDisconnect        bool  // acl_deny_action = disconnect
@@ -74,6 +75,7 @@ func (c *Config) Zone(name string) Zone {
 		AuthPlugins:          c.authPluginsOf(name),
 		ClientAttributes:     c.String(p + "client_attrs"),
 		EnableACL:            c.Bool(p + "enable_acl"),
+		ACLWideFilters:       c.Bool(p + "acl_wide_filters"),
 		EnableBan:            c.Bool(p + "enable_ban"),
 		EnableStats:          c.Bool(p + "enable_stats"),
 		ACLDisconnect:        c.String(p+"acl_deny_action") == "disconnect",

@@ -42,7 +42,7 @@ var layers = []struct {
 var exceptions = map[string][]string{
 	"cli/ctl":                     {"cli/ctl/apiclient", "cli/ctl/manifest"},
 	"":                            {"cli"},
-	"cli/ctl/apiclient":           {"cli/migrate/emq"}, // it finds a node that has started from the files of EMQX 5
+	"cli/ctl/apiclient":           {"cli/migrate/emq", "cli/migrate/mosquitto"}, // it finds a node that has started from their files
 	"cli/ctl/manifest":            {"cli/ctl/apiclient"},
 	"cli/ctl/legacy":              {"cli/ctl", "cli/ctl/apiclient"},
 	"cli/migrate":                 {"cli/migrate/...", "cli/ctl", "cli/ctl/apiclient"},

@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cli/ctl"
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/legacy"
 	"github.com/lacewing-mqtt/lacewing/cli/migrate"
+	"github.com/lacewing-mqtt/lacewing/cli/migrate/mosquitto"
 	"github.com/lacewing-mqtt/lacewing/internal/logbuf"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
@@ -22,6 +23,9 @@ import (
 func Run(version string, args []string, stdout, stderr io.Writer) int {
 	if legacy.Is(args[0]) { // invoked through a link such as emqx_ctl
 		return legacy.Run(args, stdout, stderr)
+	}
+	if isMosquitto(args[0]) {
+		return runMosquitto(version, args, stdout, stderr)
 	}
 	if rest, ok := emqxArguments(args); ok {
 		if os.Getenv(emqFilesVariable) == "" { // only the image sets it
@@ -37,7 +41,10 @@ type usageError struct{ error }
 
 // runLacewing executes one of Lacewing's own commands, and returns the exit code.
 func runLacewing(version string, args []string, stdout, stderr io.Writer) int {
-	root := rootCommand(version, stdout)
+	return execute(rootCommand(version, stdout, nil), args, stdout, stderr)
+}
+
+func execute(root *cobra.Command, args []string, stdout, stderr io.Writer) int {
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
@@ -68,15 +75,16 @@ func runLacewing(version string, args []string, stdout, stderr io.Writer) int {
 	return node.ExitCode(err)
 }
 
-func rootCommand(version string, stdout io.Writer) *cobra.Command {
-	s := &starter{version: version, stdout: stdout}
+// rootCommand returns all commands. d is nil unless the program was invoked as mosquitto.
+func rootCommand(version string, stdout io.Writer, d *mosquitto.Deployment) *cobra.Command {
+	s := &starter{configFlags: configFlags{deployment: d}, version: version, stdout: stdout}
 	root := &cobra.Command{
 		Use:   "lacewing",
 		Short: "Run and manage an MQTT broker",
 		Long: `An MQTT broker with its own REST API, those of EMQ 2.3 and EMQ X 3.0, and parts of those of EMQX 4 and 5.
 
 Without a command, lacewing runs a node in the foreground. SIGTERM or SIGINT shuts it down
-gracefully, and SIGHUP reloads the ACL file and the certificates.
+gracefully, and SIGHUP reloads the ACL file and the certificates. --config also takes a mosquitto.conf.
 
 Exit codes: 0 graceful shutdown; 1 failure; 2 invalid command line; 3 invalid configuration,
 ACL file or certificate; 4 a listener could not be opened; 5 the data directory cannot be
@@ -100,7 +108,7 @@ used; 6 forced shutdown.`,
 	start := &cobra.Command{Use: "start", Short: "Run a node in the foreground (the default)", Args: noArgs, RunE: s.run}
 	s.flags(root)
 	s.flags(start)
-	root.AddCommand(start, versionCommand(version, stdout), configCommand(stdout), manualCommand(version, root, stdout), ctl.Command(), migrate.Command())
+	root.AddCommand(start, versionCommand(version, stdout), configCommand(stdout, d), manualCommand(version, root, stdout), ctl.Command(), migrate.Command())
 	return root
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,11 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/cli/migrate"
+	"github.com/lacewing-mqtt/lacewing/cli/migrate/mosquitto"
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-func configCommand(stdout io.Writer) *cobra.Command {
+func configCommand(stdout io.Writer, d *mosquitto.Deployment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "config", Short: "Check or translate a configuration, or print the reference or an example file", SuggestionsMinimumDistance: 2,
 		Args: noArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }, // a misspelled check must not succeed
@@ -34,19 +36,20 @@ func configCommand(stdout io.Writer) *cobra.Command {
 		},
 	}
 	example.Flags().BoolVar(&short, "short", false, "print only the most common keys")
-	c.AddCommand(checkCommand(stdout), translateCommand(stdout), reference, example)
+	c.AddCommand(checkCommand(stdout, d), translateCommand(stdout), reference, example)
 	return c
 }
 
-func checkCommand(stdout io.Writer) *cobra.Command {
-	var s configFlags
+func checkCommand(stdout io.Writer, d *mosquitto.Deployment) *cobra.Command {
+	s := configFlags{deployment: d}
 	c := &cobra.Command{
 		Use: "check [file]", Short: "Check a configuration, its access rules and its certificates",
 		Long: `Check a configuration, its access rules and its certificates, and report all errors.
 
 The check reads the same file, environment variables, flags and stored settings as a start, so run
 it as the node's user. It opens no port and changes nothing, and asks a running node through its
-control socket. It does not know whether another program uses a port.
+control socket. It does not know whether another program uses a port. For a mosquitto.conf, it
+prints the translation.
 
 Exit codes: 0 valid; 2 invalid command line; 3 invalid configuration, ACL file or certificate;
 4 two listeners have the same address; 5 the data directory cannot be used or read.`,
@@ -55,9 +58,15 @@ Exit codes: 0 valid; 2 invalid command line; 3 invalid configuration, ACL file o
 			if err := s.takeFile(cmd, args); err != nil {
 				return err
 			}
-			cfg, err := node.Check(cmd.Context(), migrate.Prepare(node.Table(), s.options()), cmd.ErrOrStderr())
+			if err := s.detectMosquitto(); err != nil {
+				return err
+			}
+			cfg, err := node.Check(cmd.Context(), s.prepare(node.Table()), cmd.ErrOrStderr())
 			if err != nil {
 				return err
+			}
+			if s.deployment != nil {
+				printTranslation(stdout, cfg)
 			}
 			subject := "the configuration in " + cfg.File()
 			if cfg.File() == "" {
@@ -69,6 +78,21 @@ Exit codes: 0 valid; 2 invalid command line; 3 invalid configuration, ACL file o
 	}
 	s.flags(c)
 	return c
+}
+
+// printTranslation prints the keys and the access rules that a mosquitto.conf has become. Secrets are masked.
+func printTranslation(w io.Writer, cfg *config.Config) {
+	for _, v := range cfg.TranslatedValues() {
+		if cfg.IsTranslatedFile(v.Key) {
+			v.Text = "(generated)"
+		}
+		fmt.Fprintf(w, "%s = %s  # %s\n", v.Key, v.Text, v.Source)
+	}
+	for _, s := range cfg.Translation().Settings {
+		if s.Key == config.ACLFileKey && cfg.IsTranslatedFile(s.Key) {
+			fmt.Fprintf(w, "\n%s\n", s.Content)
+		}
+	}
 }
 
 func translateCommand(stdout io.Writer) *cobra.Command {
@@ -118,6 +142,36 @@ type configFlags struct {
 	file    string
 	dataDir string
 	set     []string
+
+	deployment *mosquitto.Deployment // nil unless the node runs a mosquitto.conf
+}
+
+// detectMosquitto decides whether the node runs a mosquitto.conf, and then changes to the user that mosquitto would run as. A reload
+// does not decide again, so a damaged file cannot bring other defaults.
+func (s *configFlags) detectMosquitto() error {
+	user := "mosquitto"
+	if s.deployment == nil {
+		if !mosquitto.IsConf(s.file) {
+			return nil
+		}
+		s.deployment, user = &mosquitto.Deployment{File: s.file}, ""
+	}
+	s.file = s.deployment.File
+	if user = cmp.Or(s.deployment.User(), user); user == "" {
+		return nil
+	}
+	if err := dropPrivileges(user); err != nil {
+		return &node.StartError{What: "cannot drop the privileges of root", Err: err, Code: node.ExitConfig}
+	}
+	return nil
+}
+
+// prepare returns the options with the translation of another broker's files, if there are any.
+func (s *configFlags) prepare(table *config.Table) config.LoadOptions {
+	if s.deployment != nil {
+		return migrate.PrepareMosquitto(table, s.options(), s.deployment)
+	}
+	return migrate.Prepare(table, s.options())
 }
 
 func (s *configFlags) flags(c *cobra.Command) {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/cli/migrate"
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/logbuf"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -50,13 +49,23 @@ func detachOutput(root *cobra.Command) *logbuf.Writer {
 func (s *starter) run(cmd *cobra.Command, _ []string) error {
 	stderr := detachOutput(cmd.Root())
 	cmd.Root().ResetCommands() // a running node would keep them, with their flags and help texts
+	if err := s.detectMosquitto(); err != nil {
+		return err
+	}
 	load := func() (*config.Config, error) {
 		table := node.Table()
-		return config.Load(table, migrate.Prepare(table, s.options()))
+		return config.Load(table, s.prepare(table))
 	}
 	cfg, err := load()
 	if err != nil {
 		return &node.StartError{What: "invalid configuration", Err: err, Code: node.ExitConfig}
+	}
+	if m := cfg.Mosquitto(); m != nil && m.PIDFile != "" {
+		remove, err := writePIDFile(m.PIDFile)
+		if err != nil {
+			return err
+		}
+		defer remove()
 	}
 	ctx := context.Background()
 	if s.stopOnEOF {

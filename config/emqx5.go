@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/internal/password"
 )
 
@@ -28,10 +29,10 @@ var EMQX5Keys = []Key{
 	{Name: EMQX5Key, Type: Enum, Enum: []string{"auto", "on", "off", "5", "6"}, Default: "auto",
 		Doc: "Whether the node applies the HOCON files, the variables and the defaults of EMQX 5. With auto, the data directory and the node's other settings decide. 5 and 6 are like on, and also state the release of EMQX, whose defaults then always apply."},
 	{Name: AcceptLossesKey, Type: List,
-		Doc: "Settings of EMQX 5 without which the node may start, although it cannot apply them. The error of the start gives their names."},
+		Doc: "Settings of EMQX 5 or mosquitto without which the node may start, although it cannot apply them. The error of the start gives their names."},
 }
 
-// A Translation is the configuration of EMQX 5 in Lacewing's keys. This package knows nothing of EMQX 5's syntax; see cli/migrate/emq.
+// A Translation is the configuration of EMQX 5 or mosquitto in Lacewing's keys. This package knows nothing of their syntax; see cli/migrate.
 type Translation struct {
 	Main     string   // the path of emqx.conf, which need not exist; "" if the translation has read only variables
 	Files    []string // the files that it has read
@@ -43,6 +44,8 @@ type Translation struct {
 	Data     any    // what a node imports, such as users
 	Lists    DatabasePlace
 	HasFiles bool // it is based on files that only EMQX 5 has, and not on variables alone
+
+	Mosquitto *Mosquitto // nil unless Main is a mosquitto.conf
 
 	// UserHashes is how the built-in authenticator hashes passwords, or nil if there is none.
 	UserHashes *password.Scheme
@@ -66,8 +69,15 @@ const (
 	DatabaseOmitted                        // authorization.sources is set, and does not have it
 )
 
-// Applies reports whether the node runs with the translation.
-func (t *Translation) Applies() bool { return len(t.Settings) > 0 }
+// Applies reports whether the node runs with a translation of EMQX 5.
+func (t *Translation) Applies() bool { return len(t.Settings) > 0 && t.Mosquitto == nil }
+
+var notInLossName = lazyregexp.New(`[^\w.:@/-]+`)
+
+// LossName returns how [AcceptLossesKey] names a setting.
+func LossName(name string) string {
+	return strings.Trim(notInLossName().ReplaceAllString(name, "_"), "_")
+}
 
 // DescribeConflict says that the settings in t.Unchosen could weaken the given restrictions, and how to decide between them.
 func (t *Translation) DescribeConflict(restrictions []string) string {

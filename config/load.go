@@ -195,7 +195,7 @@ func (l *loader) put(origin Origin, source, name, text string) {
 // runtime changes that override the file.
 func (l *loader) record(name string, e entry) {
 	old, isSet := l.set[name]
-	hidesFile := l.emqRelease == Own && old.origin < e.origin && old.source != DefaultOfEMQX5
+	hidesFile := l.emqRelease == Own && old.origin < e.origin && !strings.HasPrefix(old.source, "default of ")
 	hidesEMQVariable := old.origin == OriginEnvironment && strings.HasPrefix(old.source, "EMQ") && strings.HasPrefix(e.source, EnvPrefix)
 	if isSet && !l.hot && (hidesFile || hidesEMQVariable) && old.value.text() != e.value.text() {
 		by := "the variable " + e.source

@@ -44,7 +44,7 @@ const (
 
 func (c *Config) anonymousIn(zone string) Anonymous {
 	e := c.must("zone." + zone + ".allow_anonymous")
-	isDerived := e.origin == OriginDefault || e.isTranslated // EMQX 5 has no such setting
+	isDerived := e.origin == OriginDefault || e.isTranslated && c.Mosquitto() == nil // EMQX 5 has no such setting
 	switch {
 	case e.value.raw == auto:
 		return LocalUntilPlugin

@@ -27,6 +27,8 @@ type Restrictions struct {
 	Plugins []string          // the authentication plugins that the layer loads
 	// Users has the plugins whose users the layer states, and for each whether those load it.
 	Users map[string]bool `json:",omitempty"`
+	// IsMosquitto means that File is a mosquitto.conf, in which a restriction ends by removing its line.
+	IsMosquitto bool `json:",omitempty"`
 }
 
 // layer returns the layer of a loaded value, as the rule above counts it.
@@ -35,6 +37,7 @@ func (e entry) layer() Origin { return min(e.origin, OriginEnvironment) }
 // Restrictions returns what a layer restricts. authPlugins are all authentication plugins that exist.
 func (c *Config) Restrictions(layer Origin, authPlugins []string) Restrictions {
 	r := Restrictions{Layer: layer, File: absolute(c.file), Layers: c.Translation().Files, Values: map[string]string{}, Users: map[string]bool{}}
+	r.IsMosquitto = layer == OriginFile && c.Mosquitto() != nil
 	for name, e := range c.base {
 		isOfCluster := e.key.Plugin == "" && !e.key.Hot // a node without these keys does not reach its cluster
 		if e.layer() == layer && !e.isKept && e.key.isGuardWith(authPlugins) && !isOfCluster && !e.key.IsPermissive(e.value.text()) {
@@ -83,6 +86,9 @@ type Loss struct {
 
 // LostIn returns the restrictions that have ended in c, which includes the runtime changes, although nobody has stated that.
 func (r Restrictions) LostIn(c *Config, runtime Runtime) (losses []Loss) {
+	if r.IsMosquitto && c.Mosquitto() != nil {
+		return nil
+	}
 	isStated := func(name string) bool {
 		e, isSet := c.base[name]
 		return isSet && e.layer() >= r.Layer && e.source != DefaultOfEMQX5 || c.table.isCommanded(runtime.Overrides, name)

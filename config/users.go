@@ -43,6 +43,9 @@ func (c *Config) userEntries(plugin string) (all []entry) {
 // HasUsersThatLoad reports whether stated users make a plugin active although plugins.loaded does not. EMQ's files have samples, so
 // they do not count.
 func (c *Config) HasUsersThatLoad(plugin string) bool {
+	if m := c.Mosquitto(); m != nil && m.HasPasswords && plugin == "auth_username" {
+		return true
+	}
 	names := c.StatedUsers(plugin)
 	if len(names) == 0 || c.HasOriginalDefaults() {
 		return false

@@ -122,7 +122,9 @@ func (n *Node) checkLogin(l engine.Login) string {
 	var stored raftstore.Credential
 	switch l.Account {
 	case engine.UsernameAccount:
-		stored, exists = view.Credential("auth_username", l.Username)
+		if stored, exists = n.findFileUser(l.Username); !exists {
+			stored, exists = view.Credential("auth_username", l.Username)
+		}
 	case engine.ClientIDAccount:
 		stored, exists = view.Credential("auth_clientid", l.ClientID)
 	}
@@ -132,6 +134,8 @@ func (n *Node) checkLogin(l engine.Login) string {
 		return "a tenant with the client's prefix was added"
 	case l.AnonymousEnded:
 		return "anonymous access was turned off"
+	case n.predatesPasswordFile(l):
+		return "a password file was added"
 	case !exists:
 		return "the client's user was deleted"
 	case l.Account != engine.NoAccount && l.AccountVersion != stored.Version:

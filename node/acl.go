@@ -198,8 +198,8 @@ func (n *Node) ReloadACL(ctx context.Context) error {
 		n.reportReload("acl", nil)
 		return fmt.Errorf("%w: version %d of the cluster's access rules is in use; to change them, run: lacewing ctl acl import FILE", errNoACLFile, set.version)
 	}
-	if n.Config().IsTranslatedFile(config.ACLFileKey) && n.conf.load != nil { // the rules depend on all files of EMQX 5
-		if err := n.ReloadConfig(ctx); err != nil {
+	if n.Config().IsTranslatedFile(config.ACLFileKey) && n.conf.load != nil { // the rules depend on all files of the translation
+		if err := n.ReloadConfig(ctx); err != nil || n.Config().Mosquitto() != nil {
 			return err
 		}
 	}

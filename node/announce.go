@@ -40,6 +40,7 @@ func (n *Node) announce() {
 	log.Info("resource limits", "descriptors", n.limits.Descriptors, "max_connections", n.maxConnections(),
 		"cores", fmt.Sprintf("%.3g", n.limits.Cores), "GOMAXPROCS", runtime.GOMAXPROCS(0), "event_loops", n.driver.Loops(), "memory", describeMemory(n.limits.Memory))
 	n.announceAPI()
+	n.announceClosedPorts(cfg)
 	n.announceAnonymous(cfg)
 	n.announceDefaultPassword(cfg)
 }
@@ -155,7 +156,7 @@ func (n *Node) adviseOnLogins() string {
 
 func (n *Node) announceDefaultPassword(cfg *config.Config) {
 	login := cfg.String("dashboard.default_user.login")
-	if user, ok := n.meta.View().User(login); !ok || !user.Check(raftstore.DefaultPassword) {
+	if user, ok := n.meta.View().User(login); !ok || !user.Check(raftstore.DefaultPassword) || cfg.Mosquitto() != nil && n.listeners.URL("dashboard") == "" {
 		return
 	}
 	if IsInImage() {

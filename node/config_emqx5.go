@@ -123,17 +123,27 @@ func (n *Node) checkRuntimeRestrictions(cfg *config.Config) error {
 	return nil
 }
 
-// HasImportedEMQX5 reports whether the node of a data directory no longer needs the database of EMQX 5.
-func HasImportedEMQX5(dir string) bool { return dataDir{dir}.has(importedEMQX5File) }
+// HasImportedDatabase reports whether the node of a data directory no longer needs the database of EMQX 5 or mosquitto.
+func HasImportedDatabase(dir string) bool { return dataDir{dir}.has(importedEMQX5File) }
 
-var errImporting = errors.New("the node does not accept clients until it has imported the users and rules of EMQX")
+var errImporting = errors.New("the node does not accept clients until it has imported the database of the previous broker")
 
-// startupData returns what the node imports from the files of EMQX 5.
+// startupData returns what the node imports from the files of EMQX 5 or mosquitto.
 func (n *Node) startupData() *imports.StartupData {
 	if s, ok := n.LoadedConfig().Translation().Data.(*imports.StartupData); ok {
 		return s
 	}
-	return &imports.StartupData{}
+	return &noStartupData
+}
+
+var noStartupData imports.StartupData
+
+// previousBroker names the broker whose files the node runs.
+func (n *Node) previousBroker() string {
+	if n.LoadedConfig().Mosquitto() != nil {
+		return "mosquitto"
+	}
+	return "EMQX"
 }
 
 func (n *Node) awaitsDatabase() bool {
@@ -191,7 +201,7 @@ func (n *Node) keepImportingStartupData() {
 			}
 			if !errors.Is(err, errImporting) && err.Error() != logged && !n.isStopping() {
 				logged = err.Error()
-				n.logging.always.Error("cannot import from EMQX", "node", n.name, "err", err)
+				n.logging.always.Error("cannot import from "+n.previousBroker(), "node", n.name, "err", err)
 			}
 		}
 	})
@@ -236,6 +246,8 @@ func (n *Node) importDatabase(ctx context.Context) error {
 	if errors.Is(err, n.startupData().Unreadable) && err != nil {
 		return fmt.Errorf(`%w; run "emqx ctl data export" with EMQX, and import that file with "lacewing migrate run FILE", `+
 			"or start without its users and rules by setting LACEWING_COMPAT__ACCEPT_LOSSES=database", err)
+	} else if err != nil && n.LoadedConfig().Mosquitto() != nil {
+		return fmt.Errorf("%w; to start without what cannot be stored, set LACEWING_COMPAT__ACCEPT_LOSSES=database", err)
 	} else if err != nil {
 		return err
 	}
@@ -244,12 +256,15 @@ func (n *Node) importDatabase(ctx context.Context) error {
 	n.reviseAccess()
 	for _, kind := range sortedKeys(tallies) {
 		t := tallies[kind]
-		n.logging.always.Info("imported from the database of EMQX", "node", n.name, "kind", kind, "count", t.Here, "skipped", t.Kept)
+		n.logging.always.Info("imported from the database of "+n.previousBroker(), "node", n.name, "kind", kind, "count", t.Here, "skipped", t.Kept)
 		for _, fault := range t.Faults {
-			n.logging.always.Warn("cannot import a message of EMQX", "node", n.name, "kind", kind, "err", fault)
+			n.logging.always.Warn("cannot import a message of "+n.previousBroker(), "node", n.name, "kind", kind, "err", fault)
 		}
 	}
-	return atomicfile.WriteFile(n.data.file(importedEMQX5File), nil, 0o600)
+	if err = atomicfile.WriteFile(n.data.file(importedEMQX5File), nil, 0o600); err == nil && n.LoadedConfig().Mosquitto() != nil {
+		clear(n.startupData().Own) // the loaded configuration would keep all messages in memory
+	}
+	return err
 }
 
 func (n *Node) importBootstrapUsers(ctx context.Context) error {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
@@ -37,6 +38,8 @@ type configState struct {
 	pending       atomic.Pointer[map[string]config.Change] // see Node.Pending
 	// loadID identifies the last successful start or reload, and is "" until then. It is guarded like awaitsRestart.
 	loadID string
+
+	passwordsSince atomic.Pointer[time.Time] // when a reload has added a password file, or nil
 
 	hasImported atomic.Bool // this process has applied the settings and plugins of an import
 
@@ -225,14 +228,18 @@ func (n *Node) setApplied(cfg *config.Config) {
 }
 
 // ReloadConfig reloads the configuration file. If the file is invalid, or a key has changed that needs a restart,
-// it returns an error and changes nothing.
+// it returns an error and changes nothing. The other changes of a mosquitto.conf apply in spite of such a key, because they may
+// withdraw a user.
 func (n *Node) ReloadConfig(ctx context.Context) error {
 	if n.conf.load == nil {
 		return errors.New("the node was started without a configuration file")
 	}
+	defer func() { n.logging.reopen(n.LoadedConfig()) }() // also after an error, because the file may have been rotated
+	var before *config.Config
 	isLoaded := false // even after an error, which may concern only the schemas
 	err := n.plugins.Reconfigure(ctx, func(refresh plugins.Refresh) error {
 		previous := n.conf.loadID
+		before = n.LoadedConfig()
 		err := n.reloadConfig(ctx, refresh)
 		isLoaded = n.conf.loadID != previous
 		return err
@@ -240,6 +247,10 @@ func (n *Node) ReloadConfig(ctx context.Context) error {
 	if isLoaded {
 		n.importAfterReload(ctx)
 		err = errors.Join(err, n.createDefaultUsers(ctx), n.plugins.Sync(ctx)) // a new user may load its plugin
+		err = errors.Join(err, n.applyPasswordFile(ctx, before))
+		if n.Config().Mosquitto() != nil {
+			err = errors.Join(err, n.recheckSubscriptions(ctx))
+		}
 	}
 	return err
 }
@@ -267,7 +278,13 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	n.conf.awaitsRestart = nil
 	if len(needRestart) > 0 {
 		n.conf.awaitsRestart = base
-		return fmt.Errorf("a restart is needed for %s; nothing was changed", strings.Join(needRestart, ", "))
+		if base.Mosquitto() == nil {
+			return fmt.Errorf("a restart is needed for %s; nothing was changed", strings.Join(needRestart, ", "))
+		}
+		n.logging.always.Warn("some changes need a restart", "node", n.name, "keys", strings.Join(needRestart, ", "))
+		admin.Warn(ctx, "a restart is needed for %s", strings.Join(needRestart, ", "))
+		base = base.WithValuesOf(n.LoadedConfig(), needRestart)
+		next, _ = n.layered(base, n.overrides()) // the invalid values were logged above
 	}
 	if err := n.reportReload("configuration", n.applyReloaded(ctx, next, refresh)); err != nil {
 		return err
@@ -296,8 +313,11 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 	if len(what) == 0 {
 		what = []string{"acl", "certificates"}
+		if n.Config().Mosquitto() != nil { // that includes the rules and the users
+			what[0] = "configuration"
+		}
 	}
-	if len(what) > 1 && !slices.Contains(what, "configuration") && n.EditedConfigFile() != "" { // "systemctl reload" is expected to reload everything
+	if len(what) > 1 && !slices.Contains(what, "configuration") && n.Config().Mosquitto() == nil && n.EditedConfigFile() != "" { // "systemctl reload" is expected to reload everything
 		n.log.Warn("the configuration file has changed and was not reloaded: run lacewing ctl reload configuration, or restart the node", "file", n.conf.file)
 	}
 	var reloaded []string

@@ -45,6 +45,9 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 	if change != nil {
 		change(&o)
 	}
+	if err := n.forgetSessions(cfg); err != nil {
+		return n.data.unusable(err)
+	}
 	isVolatile := cfg.Bool("store.volatile")
 	if !isVolatile && n.data.has(accessStampFile) { // it is written after the store has been loaded
 		if err := store.ExpectJournal(o, n.meta.NodeID()); err != nil {

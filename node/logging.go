@@ -26,6 +26,7 @@ type logging struct {
 	log    *slog.Logger   // subject to log.level
 	always *slog.Logger   // ignores log.level; for the start, the shutdown and security warnings
 	buffer *logbuf.Writer // nil if the program has supplied its own logger
+	file   *logFile       // nil unless the node runs a mosquitto.conf
 }
 
 func newLogging(o Options) *logging {
@@ -39,6 +40,12 @@ func newLogging(o Options) *logging {
 		if logbuf.IsJournal(out) {
 			logger = func(w io.Writer) *slog.Logger { return newLogger(priorityWriter{w}, o.Config) }
 		}
+		if m := o.Config.Mosquitto(); m != nil {
+			if l.file = (&logFile{output: out}); m.LogFile != "" {
+				logger = func(w io.Writer) *slog.Logger { return newLogger(w, o.Config) }
+			}
+			out = l.file
+		}
 		l.buffer = logbuf.New(out, func(dropped int64) []byte {
 			var line bytes.Buffer
 			logger(&line).Warn("log lines dropped: the log output was blocked, too slow or failing",
@@ -49,6 +56,7 @@ func newLogging(o Options) *logging {
 	}
 	l.log = slog.New(leveled{l.always.Handler(), l.level})
 	l.configure(o.Config)
+	l.reopen(o.Config)
 	return l
 }
 

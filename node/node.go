@@ -419,7 +419,7 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	n.plugins = plugins.NewSet(plugins.Options{
 		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.always.With("node", n.name),
 		States: (*pluginStates)(n), Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
-		Gate: &n.gate, Dialer: n.sockets, Credentials: n.credentials,
+		Gate: &n.gate, Dialer: n.sockets, Credentials: n.credentials, FileUser: n.findFileUser,
 	}, n.pluginDescriptors()...)
 	return nil
 }

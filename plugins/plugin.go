@@ -87,6 +87,8 @@ type Env struct {
 	Dialer Dialer
 	// Credentials applies the credentials that the configuration states. It may be nil.
 	Credentials *configured.Record
+	// FileUser looks up a user of a password file, which takes precedence over a stored user. It may be nil.
+	FileUser func(username string) (raftstore.Credential, bool)
 }
 
 // A Dialer replaces a [net.Dialer].

@@ -37,6 +37,8 @@ type Options struct {
 	Dialer Dialer
 	// Credentials becomes [Env.Credentials]. It may be nil.
 	Credentials *configured.Record
+	// FileUser becomes [Env.FileUser].
+	FileUser func(username string) (raftstore.Credential, bool)
 }
 
 // States persists which plugins are active on this node. A write is durable when it returns.
@@ -490,6 +492,7 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 
 		SourceReceiver: s.sourceReceiver,
 		Credentials:    s.opt.Credentials,
+		FileUser:       s.opt.FileUser,
 	})
 	if err != nil {
 		err = errors.Join(err, e.sockets.Close(ctx))

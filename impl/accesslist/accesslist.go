@@ -87,7 +87,7 @@ type Style struct {
 // StyleOf returns the style of a node. It does not change while the node runs.
 func StyleOf(cfg *config.Config) Style {
 	t := cfg.Translation()
-	s := Style{NoDollar: t.Applies(), NextCanDeny: t.Lists == config.DatabaseAfterFile, BuiltIn: acl.DefaultText}
+	s := Style{NoDollar: t.Applies() || t.Mosquitto != nil, NextCanDeny: t.Lists == config.DatabaseAfterFile, BuiltIn: acl.DefaultText}
 	if cfg.StatesEMQXRelease() {
 		s.BuiltIn = acl.DefaultTextOfEMQX5
 	} else if cfg.HasOriginalDefaults() {

@@ -40,6 +40,7 @@ type authUsername struct {
 // Start registers the password check and the SCRAM method.
 func (a *authUsername) Start(ctx context.Context, env plugins.Env) error {
 	a.TrustCertificates = env.Config.Bool("auth.user.trust_certificates")
+	a.FileUser = env.FileUser
 	if err := a.Plugin.Start(ctx, env); err != nil {
 		return err
 	}

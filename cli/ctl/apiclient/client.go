@@ -22,6 +22,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/emq"
+	"github.com/lacewing-mqtt/lacewing/cli/migrate/mosquitto"
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -250,6 +251,13 @@ func (w Target) dirs() ([]string, error) {
 // Config returns the configuration that a node started in this environment would have.
 func (w Target) Config() (*config.Config, error) {
 	table := node.Table()
+	if file := w.mosquittoFile(); file != "" { // of its translation, the commands need only the data directory
+		t := &config.Translation{Mosquitto: &config.Mosquitto{}}
+		if dir := (&mosquitto.Deployment{File: file}).DataDir(); dir != "" {
+			t.Settings = []config.Setting{{Key: "node.data_dir", Value: dir, Origin: config.OriginFile, Source: file}}
+		}
+		return config.Load(table, config.LoadOptions{Environ: os.Environ(), Translation: t})
+	}
 	load := func(set ...string) (*config.Config, error) {
 		o, _ := emq.Prepare(table, config.LoadOptions{File: w.File, Environ: os.Environ(), Set: set})
 		if o.Translation.Applies() {
@@ -264,6 +272,18 @@ func (w Target) Config() (*config.Config, error) {
 		}
 	}
 	return cfg, err
+}
+
+// mosquittoFile returns the mosquitto.conf that the node runs, or "". In the image that replaces mosquitto's, the node has changed its
+// user, so findNodeOfContainer cannot see its files.
+func (w Target) mosquittoFile() string {
+	if link, _ := os.Readlink("/usr/sbin/mosquitto"); w.File == "" && node.IsInImage() && filepath.Base(link) == "lacewing" {
+		return mosquitto.ImageFile
+	}
+	if mosquitto.IsConf(w.File) {
+		return w.File
+	}
+	return ""
 }
 
 // Dir returns the data directory, for commands that work on the files of a stopped node.

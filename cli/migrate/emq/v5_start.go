@@ -381,7 +381,7 @@ func (s *start) translate(v *reader5) {
 		v.list(inventory.Settings, profileVariable, missing("only the profile legacy is supported, so the node could admit clients that EMQX rejects",
 			"set the listeners' addresses, an authenticator and authorization.no_match yourself, and remove the variable"))
 	}
-	if dir := s.database(); dir != "" && !node.HasImportedEMQX5(s.own.String("node.data_dir")) {
+	if dir := s.database(); dir != "" && !node.HasImportedDatabase(s.own.String("node.data_dir")) {
 		s.readDatabase(v, dir)
 	}
 	if _, err := v.finish(context.Background()); err != nil {
@@ -548,16 +548,9 @@ func (s *start) hasEmptyValue(key string) bool {
 	})
 }
 
-var notInLossName = lazyregexp.New(`[^\w.:@/-]+`)
-
-// lossID returns how compat.accept_losses names a setting.
-func lossID(name string) string {
-	return strings.Trim(notInLossName().ReplaceAllString(name, "_"), "_")
-}
-
 // acceptsLoss reports whether the operator lets the node start without a setting.
 func (s *start) acceptsLoss(name string) bool {
-	return slices.Contains(s.own.List(config.AcceptLossesKey), lossID(name))
+	return slices.Contains(s.own.List(config.AcceptLossesKey), config.LossName(name))
 }
 
 // collectRows turns the rows that say that something is missing or open into faults, unless the operator has accepted them, and the
@@ -576,7 +569,7 @@ func (s *start) collectRows(v *reader5) {
 		switch {
 		case row.Missing || row.Open:
 			for _, name := range names {
-				id := lossID(name)
+				id := config.LossName(name)
 				if s.hasEmptyValue(name) { // accepting the loss would not help
 					continue
 				}

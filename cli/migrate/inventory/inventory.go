@@ -57,6 +57,8 @@ type Row struct {
 	Missing bool `json:"missing"`
 	// Open marks a restriction of the source that a node cannot enforce. A run refuses to start.
 	Open bool `json:"open"`
+	// IsMistake marks a line that the source would not accept either, or whose value a node refuses. It stops a start from the source.
+	IsMistake bool `json:"-"`
 	// Elsewhere marks a row that only says that this source cannot list the kind. The row is dropped if another source
 	// lists that kind.
 	Elsewhere bool `json:"-"`
@@ -76,6 +78,7 @@ type Inventory struct {
 
 	Settings map[string]string // by canonical Lacewing key, with values in configuration file syntax
 	Files    map[string][]byte // certificates and private keys, by the key that refers to them; not in Settings
+	Paths    map[string]string // the absolute paths of those Files that are one file at the source, which may be renewed
 	Plugins  []string          // plugins to load, without the name prefix; the last one is consulted first
 	Rules    string            // a complete acl.conf, or empty
 	// FirstRules are access rules from a database, in acl.conf syntax. They are checked before Rules, or before the

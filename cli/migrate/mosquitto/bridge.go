@@ -3,6 +3,7 @@ package mosquitto
 import (
 	"cmp"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -60,14 +61,20 @@ func (r *reader) bridge(b section) {
 	if !slices.Contains(r.inv.Plugins, "bridge_mqtt") {
 		r.inv.Plugins = append(r.inv.Plugins, "bridge_mqtt")
 	}
-	b.value("start_type")
-	r.inv.Settings[key+".start_type"] = "manual"
-	r.changed(inventory.Settings, label, 1, "becomes "+key+", with start_type manual because mosquitto still runs the bridge",
-		"after shutting down mosquitto, run lacewing ctl bridges start "+name)
-	if b.value("remote_clientid") == "" {
+	id, startType := b.value("remote_clientid"), b.word("start_type")
+	if r.start == nil {
+		r.inv.Settings[key+".start_type"] = "manual"
+		r.changed(inventory.Settings, label, 1, "becomes "+key+", with start_type manual because mosquitto still runs the bridge",
+			"after shutting down mosquitto, run lacewing ctl bridges start "+name)
+	} else if startType != "" && startType != "automatic" {
+		r.left(inventory.Settings, "start_type", 1, "a bridge connects at the start, and always reconnects", "")
+	}
+	if host, err := os.Hostname(); id == "" && err == nil && r.start != nil {
+		id = host + "." + b.word("connection")
+	} else if id == "" {
 		r.left(inventory.Settings, label, 1, "its client ID was derived from mosquitto's host name", "set "+key+".client_id to HOST."+b.word("connection")+" to keep its session at the remote broker")
 	}
-	r.set("remote_clientid", key+".client_id", b.value("remote_clientid"))
+	r.set("remote_clientid", key+".client_id", id)
 	r.set("remote_username", key+".username", b.value("remote_username"))
 	r.set("remote_password", key+".password", b.value("remote_password"))
 	r.set("cleansession", key+".clean_start", onOff(b, "cleansession"))
@@ -94,6 +101,9 @@ func (r *reader) bridge(b section) {
 // bridgeNotifications keeps the topic on which a bridge publishes its state.
 func (r *reader) bridgeNotifications(b section, label, key string) {
 	name, localOnly := b.value("notification_topic"), b.flag("notifications_local_only", false)
+	if name == "" && r.start != nil && !localOnly {
+		name = strings.Replace(bridgeState, "+", r.inv.Settings[key+".client_id"], 1)
+	}
 	switch {
 	case !b.flag("notifications", true):
 	case name == "":

@@ -66,8 +66,15 @@ func cutWord(s string) (word, rest string) {
 	return s, ""
 }
 
-// locate resolves a path from the configuration, even if the directory tree was copied from another machine.
+// locate resolves a path from the configuration, even if the directory tree was copied from another machine. For a start, a
+// relative path begins at the working directory, as in mosquitto.
 func (r *reader) locate(name string) string {
+	if r.start != nil {
+		if dir, err := os.Getwd(); err == nil && !filepath.IsAbs(name) {
+			return strings.TrimSuffix(dir, "/") + string(filepath.Separator) + name // Join would resolve .. without regard to links
+		}
+		return name
+	}
 	places := candidatePaths(r.dir, strings.ReplaceAll(name, `\`, "/"))
 	for _, path := range places {
 		if _, err := os.Stat(path); err != nil && !errors.Is(err, fs.ErrPermission) {
@@ -129,12 +136,16 @@ func (r *reader) include(name string) {
 		if !strings.HasSuffix(f.Name(), ".conf") {
 			continue
 		}
-		text, err := readText(filepath.Join(dir, f.Name()))
+		path, shown := dir+string(filepath.Separator)+f.Name(), f.Name()
+		if r.start != nil {
+			shown = filepath.Join(name, shown)
+		}
+		text, err := r.readConf(path)
 		if err != nil {
 			r.conf.partial = true
-			r.unreadable(inventory.Settings, f.Name(), err)
+			r.unreadable(inventory.Settings, shown, err)
 			continue
 		}
-		r.conf.parse(f.Name(), text, nil)
+		r.conf.parse(shown, text, nil)
 	}
 }

@@ -40,7 +40,7 @@ func (l *listener) isLocal() bool { return l.host == "localhost" || net.ParseIP(
 
 // isPublic reports whether the listener accepts anybody who can reach the machine.
 func (l *listener) isPublic() bool {
-	why, _ := l.reasonToDisable()
+	why, _, _ := l.reasonToDisable()
 	return why == "" && l.anonymous && l.kind() != "" && !l.flag("require_certificate", false) &&
 		(l.host == "" || net.ParseIP(l.host).IsUnspecified())
 }
@@ -75,23 +75,23 @@ func (l *listener) address() string {
 }
 
 // reasonToDisable explains why the listener must stay off: in Lacewing it would accept more clients than before, or
-// none. It returns empty strings if the listener can be opened.
-func (l *listener) reasonToDisable() (why, todo string) {
+// none. It returns empty strings if the listener can be opened. option is the one that causes this, if there is one.
+func (l *listener) reasonToDisable() (why, todo, option string) {
 	switch {
 	case l.conflicting:
-		return "it has users or rules of its own, but a node has only one set of them", "merge the files and run the plan again, or move the listener to a separate node"
+		return "it has users or rules of its own, but a node has only one set of them", "merge the files and run the plan again, or move the listener to a separate node", ""
 	case l.value("psk_hint") != "":
-		return "MQTT listeners do not support pre-shared keys", "give its devices passwords or certificates"
+		return "MQTT listeners do not support pre-shared keys", "give its devices passwords or certificates", "psk_hint"
 	case l.value("bind_interface") != "":
-		return "it uses bind_interface, but Lacewing listeners bind to addresses", "look up the address of the interface"
+		return "it uses bind_interface, but Lacewing listeners bind to addresses", "look up the address of the interface", "bind_interface"
 	case l.flag("proxy_protocol_v2_require_tls", false), !l.tls() && l.flag("require_certificate", false):
-		return "it requires TLS or a client certificate, but does not terminate TLS itself", "enforce that requirement in the proxy"
+		return "it requires TLS or a client certificate, but does not terminate TLS itself", "enforce that requirement in the proxy", "require_certificate"
 	case l.identity() != "" && !l.flag("require_certificate", false):
-		return "it takes usernames from certificates, but require_certificate is not set", "decide whether it should require client certificates"
+		return "it takes usernames from certificates, but require_certificate is not set", "decide whether it should require client certificates", ""
 	case strings.Contains(l.value("mount_point"), "%"), strings.ContainsAny(l.value("mount_point"), "+#"):
-		return "%, + and # have a special meaning in a mountpoint", "choose another mountpoint"
+		return "%, + and # have a special meaning in a mountpoint", "choose another mountpoint", "mount_point"
 	}
-	return "", ""
+	return "", "", ""
 }
 
 // listeners translates the listeners, turns off Lacewing's unused default listeners, and returns the zones in use.
@@ -113,6 +113,9 @@ func (r *reader) listeners() (zones []string) {
 			continue
 		}
 		name := "mosquitto" + strconv.Itoa(i+1)
+		if r.start != nil && !slices.ContainsFunc(r.conf.listeners[:i], func(o *listener) bool { return o.port == l.port }) {
+			name = "port" + l.port // a new line in the file must not give stored sessions the zone of another listener
+		}
 		key := "listener." + kind + ".external"
 		if l != r.mainListener(kind) {
 			key = "listener." + kind + "." + name
@@ -143,7 +146,7 @@ func (r *reader) mainListener(kind string) *listener {
 		if l.kind() != kind {
 			continue
 		}
-		if why, _ := l.reasonToDisable(); why == "" && !l.isLocal() {
+		if why, _, _ := l.reasonToDisable(); why == "" && !l.isLocal() {
 			return l
 		}
 		first = cmp.Or(first, l)
@@ -158,7 +161,7 @@ func (r *reader) restrictInternalZone() {
 }
 
 func (r *reader) listener(l *listener, key string) {
-	why, todo := l.reasonToDisable()
+	why, todo, _ := l.reasonToDisable()
 	if l.tls() && !r.listenerTLS(l, key) && why == "" {
 		why, todo = "a certificate, key or revocation list is missing", "provide the missing file"
 	}
@@ -206,6 +209,9 @@ func (r *reader) zone(l *listener, name string, anonymous bool) (made bool) {
 	set("use_username_as_clientid", "use_username_as_clientid", onOff(l.section, "use_username_as_clientid"))
 	if !anonymous && l.anonymous && l.identity() == "" {
 		set("logins at "+l.label(), "allow_anonymous", "true")
+	}
+	if r.start != nil && l.anonymous && !l.hasLogins() && l.identity() == "" && slices.Contains(r.inv.Plugins, authPlugin) {
+		set("logins at "+l.label(), "enable_authn", "off")
 	}
 	if r.policy != nil && !l.hasRules() {
 		set("no rules at "+l.label(), "enable_acl", "off")

@@ -43,6 +43,7 @@ type reader struct {
 	table *config.Table
 	dir   string // directory of the source file
 	now   time.Time
+	start *start                // nil for a migration
 	rows  map[inventory.Row]int // index in inv.Rows, keyed by the row without its count
 
 	conf      conf
@@ -53,7 +54,7 @@ type reader struct {
 
 func newReader(dir string, table *config.Table) *reader {
 	return &reader{
-		inv:   &inventory.Inventory{Broker: "mosquitto", Settings: map[string]string{}, Files: map[string][]byte{}},
+		inv:   &inventory.Inventory{Broker: "mosquitto", Settings: map[string]string{}, Files: map[string][]byte{}, Paths: map[string]string{}},
 		table: table, dir: dir, now: time.Now(),
 		rows: map[inventory.Row]int{}, names: map[string]bool{}, bridgeIDs: map[string]bool{},
 	}
@@ -84,6 +85,11 @@ func (r *reader) read(file string, f format) error {
 func (r *reader) readBroker(name, text string) {
 	r.conf.parse(name, text, r.include)
 	r.conf.finish()
+	r.translate()
+}
+
+// translate reads all files that the parsed configuration refers to, and fills the inventory.
+func (r *reader) translate() {
 	r.security()
 	r.bridges()
 	r.persistence()

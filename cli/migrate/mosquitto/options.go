@@ -44,12 +44,12 @@ var families = []family{
 	{scopeBroker, "autosave_interval autosave_on_changes store_clean_interval retain_expiry_interval",
 		"not needed: the store writes messages as they arrive, and compacts itself", ""},
 	{scopeBroker, "log_dest log_facility log_type log_timestamp log_timestamp_format connection_messages websockets_log_level",
-		"Lacewing logs to standard output; see log.level and log.format", ""},
+		"Lacewing has its own log; see log.level and log.format", ""},
 	{scopeBroker, "pid_file user memory_limit", "configure this in the service manager", ""},
 	{scopeBroker, "set_tcp_nodelay packet_buffer_size max_inflight_bytes allow_duplicate_messages",
 		"Lacewing has no such setting", ""},
 	{scopeBroker, "websockets_headers_size", "the limit applies only to WebSocket listeners, and none is configured", ""},
-	{scopeBroker, "check_retain_source", "after the migration, the publisher's permissions are not checked again when a retained message is delivered", ""},
+	{scopeBroker, "check_retain_source", "the publisher's permissions are not checked again when a retained message is delivered", ""},
 	{scopeBroker, "max_keepalive", "clients may choose any keep-alive", "set zone.external.server_keepalive to impose a keep-alive on MQTT 5 clients"},
 	{scopeBroker, "global_max_clients global_max_connections", "connections are limited per listener", "set max_connections on each listener"},
 	{scopeBroker, "enable_control_api", "there are no $CONTROL topics", "use lacewing ctl or the REST API"},
@@ -118,7 +118,7 @@ func (r *reader) reportUnused() {
 		switch f := familyOf[o.name]; {
 		case o.used:
 		case scopeOf(o.name) == scopeUnknown || o.value == "":
-			r.left(inventory.Settings, o.place, 1, "not an option of mosquitto 1.4 to 2.1, or the value is missing", "check this line")
+			r.mistake(o.place, "not an option of mosquitto 1.4 to 2.1, or the value is missing", "check this line")
 		case restricts(o):
 			r.open(inventory.Settings, o.name, inventory.Left, f.why, f.todo)
 		case scopeOf(o.name) == scopePlugin:

@@ -26,7 +26,11 @@ func (r *reader) passwords(file, text string) { r.passwordLines(file, text, pars
 func (r *reader) passwordLines(file, text string, parse func(string) (inventory.Password, bool)) {
 	r.whole(inventory.Users, file, 0, "")
 	for n, line := range lines(text) {
-		name, rest, _ := strings.Cut(line, ":")
+		name, rest, hasColon := strings.Cut(line, ":")
+		if !hasColon && r.start != nil {
+			r.left(inventory.Users, r.rowName(fmt.Sprintf("%s:%d", file, n)), 1, "the line has no colon and is ignored, as in mosquitto", "")
+			continue
+		}
 		secret, _, _ := strings.Cut(rest, ":")
 		p, ok := parse(trim(secret))
 		place, plain := r.rowName(fmt.Sprintf("%s:%d", file, n)), ok && p.Algo == "plain"

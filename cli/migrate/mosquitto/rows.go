@@ -19,6 +19,11 @@ func (r *reader) missing(kind inventory.Kind, name string, n int, why, todo stri
 	r.count(inventory.Row{Kind: kind, Name: name, Result: inventory.Left, Why: why, Todo: todo, Missing: true}, n)
 }
 
+// mistake records a line that has no effect because it is not valid.
+func (r *reader) mistake(name, why, todo string) {
+	r.count(inventory.Row{Kind: inventory.Settings, Name: name, Result: inventory.Left, Why: why, Todo: todo, IsMistake: true}, 1)
+}
+
 // open records a restriction that a node cannot enforce.
 func (r *reader) open(kind inventory.Kind, name string, result inventory.Result, why, todo string) {
 	r.count(inventory.Row{Kind: kind, Name: name, Result: result, Why: why, Todo: todo, Open: true}, 1)

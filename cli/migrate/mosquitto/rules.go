@@ -13,6 +13,9 @@ import (
 // anyUser selects every client that has a username.
 const anyUser = `{user, {re, "(?s)."}}`
 
+// allRules names the row that says that the translated rules deny everything.
+const allRules = "all rules"
+
 const (
 	denyAll  = "{deny, all}.\n"
 	allowAll = "{allow, all, publish, [\"" + bridgeState + "\"]}.\n{deny, all, publish, [\"$SYS/#\"]}.\n{allow, all}.\n"
@@ -27,13 +30,13 @@ func (r *reader) rules(anonymous bool) {
 	}
 	r.inv.Rules = denyAll
 	if r.policy.partial {
-		r.missing(inventory.Rules, "all rules", 1, "some of mosquitto's access control cannot be read, so acl.conf denies everything",
+		r.missing(inventory.Rules, allRules, 1, "some of mosquitto's access control cannot be read, so acl.conf denies everything",
 			"resolve the files and plugins that were not migrated, or write acl.conf by hand")
 		return
 	}
 	text := r.aclConf(anonymous)
 	if _, err := acl.Parse("acl.conf", strings.NewReader(text)); err != nil {
-		r.missing(inventory.Rules, "all rules", 1, "acl.conf denies everything, because a node would refuse the translated rules: "+err.Error(), "use patterns, or keep the rules in a database")
+		r.missing(inventory.Rules, allRules, 1, "acl.conf denies everything, because a node would refuse the translated rules: "+err.Error(), "use patterns, or keep the rules in a database")
 		return
 	}
 	r.inv.Rules = text

@@ -31,7 +31,7 @@ func (g *authConfig) join(o authConfig) bool {
 // security reads the users and access rules. A node has only one set of them, which comes from the first listeners that
 // have any.
 func (r *reader) security() {
-	if r.conf.perListener {
+	if r.conf.perListener && r.start == nil {
 		r.changed(inventory.Settings, "per_listener_settings", 1, "becomes zones; a user who has a password must send it on every listener", "")
 	}
 	r.resolveAuth()
@@ -95,7 +95,7 @@ func (r *reader) enablePasswordAuth() {
 	switch {
 	case !slices.ContainsFunc(r.conf.listeners, func(l *listener) bool { return l.anonymous && l.hasLogins() && !l.conflicting }):
 		r.set("password_file", "auth.user.unknown", "ignore")
-	case slices.ContainsFunc(r.conf.listeners, func(l *listener) bool { return l.anonymous && !l.hasLogins() }):
+	case r.start == nil && slices.ContainsFunc(r.conf.listeners, func(l *listener) bool { return l.anonymous && !l.hasLogins() }):
 		r.setApproximate("password_file", "auth.user.unknown", "refuse", "an unknown username is rejected on every listener, even on one that has no password_file")
 	default:
 		r.set("password_file", "auth.user.unknown", "refuse")
@@ -170,6 +170,8 @@ func (r *reader) plugin(p *plugin) (g authConfig) {
 			"set up an equivalent Lacewing plugin; if this plugin does not control access, use a copy of the configuration without it")
 		return authConfig{unknown: true}
 	}
-	r.changed(inventory.Plugins, name, 1, "the plugin's file is imported; afterwards, manage users with lacewing ctl and rules in acl.conf", "")
+	if r.start == nil {
+		r.changed(inventory.Plugins, name, 1, "the plugin's file is imported; afterwards, manage users with lacewing ctl and rules in acl.conf", "")
+	}
 	return g
 }

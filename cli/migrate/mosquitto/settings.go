@@ -22,10 +22,13 @@ func (r *reader) put(name, key, value string) bool {
 	}
 	if _, err := config.Load(r.table, config.LoadOptions{Set: set}); err != nil {
 		// The error is not shown, because it may quote a secret.
-		r.left(inventory.Settings, name, 1, "the value is not valid for "+key, "set that key by hand")
+		r.mistake(name, "the value is not valid for "+key, "set that key by hand")
 		return false
 	}
 	r.inv.Settings[key] = value
+	if r.start != nil {
+		r.start.options[key] = name
+	}
 	return true
 }
 
@@ -51,16 +54,19 @@ func (r *reader) limit(name string, unset int) int {
 		return max(n, 0)
 	}
 	if word != "" {
-		r.left(inventory.Settings, name, 1, "the value is not a number, so the default is used", "check this line")
+		r.mistake(name, "the value is not a number", "check this line")
 	}
 	return unset
 }
 
-// limits translates the global options. It also sets mosquitto's defaults where Lacewing's differ.
+// limits translates the global options. It also sets mosquitto's defaults where Lacewing's differ, except for the limits of
+// queues: nobody has chosen those, and they drop acknowledged messages.
 func (r *reader) limits(zones []string) {
 	g := r.conf.global
 	r.packetSize()
-	r.set("max_queued_bytes", "mqtt.session.max_queue_bytes", strconv.Itoa(r.limit("max_queued_bytes", 0)))
+	if g.word("max_queued_bytes") != "" {
+		r.set("max_queued_bytes", "mqtt.session.max_queue_bytes", strconv.Itoa(r.limit("max_queued_bytes", 0)))
+	}
 	r.set("retain_available", "mqtt.retain_available", onOff(g, "retain_available"))
 	r.set("retained messages of any size", "retainer.max_payload_size", "0")
 	r.set("client IDs of any length", "mqtt.max_clientid_len", "65535")
@@ -82,8 +88,10 @@ func (r *reader) limits(zones []string) {
 	for _, zone := range zones {
 		key := "zone." + zone + "."
 		r.set("max_inflight_messages", key+"max_inflight", strconv.Itoa(inflight))
-		r.setApproximate("max_queued_messages", key+"max_mqueue_len", strconv.Itoa(queue),
-			"increased to include inflight messages; a full queue drops its oldest message instead of the newest")
+		if g.word("max_queued_messages") != "" {
+			r.setApproximate("max_queued_messages", key+"max_mqueue_len", strconv.Itoa(queue),
+				"increased to include inflight messages; a full queue drops its oldest message instead of the newest")
+		}
 		r.set("persistent_client_expiration", key+"session_expiry_interval", expiration(g.word("persistent_client_expiration")))
 		r.set("queue_qos0_messages", key+"mqueue_store_qos0", cmp.Or(onOff(g, "queue_qos0_messages"), "false"))
 		r.set("upgrade_outgoing_qos", key+"upgrade_qos", onOff(g, "upgrade_outgoing_qos"))

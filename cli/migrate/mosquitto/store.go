@@ -25,12 +25,16 @@ var storedKinds = []inventory.Kind{inventory.Retained, inventory.Sessions, inven
 // persistence reads the database that the configuration refers to.
 func (r *reader) persistence() {
 	g := r.conf.global
+	name := path.Join(r.persistenceLocation(), cmp.Or(g.value("persistence_file"), "mosquitto.db"))
+	if r.start != nil {
+		r.takeOverDatabase(name)
+		return
+	}
 	if !g.flag("persistence", false) {
 		r.elsewhere("persistence is off, so mosquitto does not write a mosquitto.db", "set persistence true, then send mosquitto SIGHUP and SIGUSR1", storedKinds...)
 		return
 	}
 	r.whole(inventory.Settings, "persistence", 1, "a node stores sessions and messages in node.data_dir")
-	name := path.Join(g.value("persistence_location"), cmp.Or(g.value("persistence_file"), "mosquitto.db"))
 	if err := r.database(r.locate(name)); err != nil {
 		r.count(inventory.Row{
 			Kind: inventory.Sessions, Name: name, Result: inventory.Left, Elsewhere: true, Missing: true,

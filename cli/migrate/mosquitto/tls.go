@@ -67,17 +67,20 @@ func (r *reader) tls(s section, prefix, key string) {
 
 // importPEM appends the named file or directory to the imported file of a key.
 func (r *reader) importPEM(name, key string, read func(path string) ([]byte, error)) {
-	data, err := read(r.locate(name))
+	path := r.locate(name)
+	data, err := read(path)
 	if err != nil {
 		r.unreadable(inventory.Certificates, name, err)
 		return
 	}
-	r.inv.Files[key] = append(r.inv.Files[key], data...)
-	if strings.HasSuffix(key, ".crlfile") {
-		r.changed(inventory.Certificates, name, 1, "becomes "+key+", which is a copy that later revocations do not reach", "set "+key+" to a file that your CA updates")
-	} else {
+	if info, err := os.Stat(path); err == nil && !info.IsDir() && r.inv.Files[key] == nil {
+		r.inv.Paths[key] = path
 		r.whole(inventory.Certificates, name, 1, "becomes "+key)
+	} else {
+		delete(r.inv.Paths, key)
+		r.changed(inventory.Certificates, name, 1, "becomes "+key+", which is a copy that later changes do not reach", "set "+key+" to one file with all CAs")
 	}
+	r.inv.Files[key] = append(r.inv.Files[key], data...)
 }
 
 // readCRL reads a file with at least one revocation list. Like mosquitto, it accepts only PEM.

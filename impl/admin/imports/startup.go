@@ -16,7 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// StartupData is what a node imports by itself when it starts from the files of EMQX 5.
+// StartupData is what a node imports by itself when it starts from the files of EMQX 5 or mosquitto.
 type StartupData struct {
 	// Database has the records that all nodes of EMQX share. A cluster imports them once: the copy of a node that starts later may be
 	// older, and have users that were deleted.
@@ -26,10 +26,16 @@ type StartupData struct {
 	Unreadable error              // why the database cannot be imported
 
 	Bootstrap []*api.ImportBatch // the users of the bootstrap file
+
+	FileUsers map[string]raftstore.Credential // of mosquitto's password file, by name; they are never stored
+	IsLossy   bool                            // the operator accepts that records of Own cannot be stored
 }
 
 // HasDatabase reports whether the node has found a database, readable or not.
-func (s *StartupData) HasDatabase() bool { return s.Database != nil || s.Unreadable != nil }
+func (s *StartupData) HasDatabase() bool { return s.isShared() || s.Own != nil }
+
+// isShared reports whether the database has records for the whole cluster.
+func (s *StartupData) isShared() bool { return s.Database != nil || s.Unreadable != nil }
 
 // databaseTaken identifies the receipt for a whole [StartupData.Database].
 var databaseTaken = identify("database", "EMQX 5")
@@ -41,7 +47,7 @@ func (im *Service) TakeDatabase(ctx context.Context, s *StartupData, isReplaced 
 	if !admin.CatchUp(ctx, in.store.Sync) {
 		return nil, raftstore.ErrNoLeader
 	}
-	if err := im.takeAll(ctx, s.Own, "", sum); err != nil || in.hasReceipt(databaseTaken) {
+	if err := im.takeAll(ctx, s.Own, "", s.IsLossy, sum); err != nil || !s.isShared() || in.hasReceipt(databaseTaken) {
 		return sum, err
 	}
 	if s.Unreadable != nil && !isReplaced {
@@ -56,7 +62,7 @@ func (im *Service) TakeDatabase(ctx context.Context, s *StartupData, isReplaced 
 			return nil, fmt.Errorf("store the access rules: %w", err)
 		}
 	}
-	if err := im.takeAll(ctx, s.Database, "", sum); err != nil {
+	if err := im.takeAll(ctx, s.Database, "", false, sum); err != nil {
 		return nil, err
 	}
 	return sum, in.store.AddReceipts(ctx, slices.Concat(databaseTaken[:], present[:], present[:]))
@@ -66,16 +72,16 @@ func (im *Service) TakeDatabase(ctx context.Context, s *StartupData, isReplaced 
 // differ from those of other imports, so a password from EMQX's database takes precedence, as it does in EMQX.
 func (im *Service) TakeBootstrap(ctx context.Context, s *StartupData) (api.ImportTally, error) {
 	sum := api.ImportTallies{}
-	err := im.takeAll(ctx, s.Bootstrap, "bootstrap ", sum)
+	err := im.takeAll(ctx, s.Bootstrap, "bootstrap ", false, sum)
 	if err == nil && sum["users"].Kept > 0 { // another node may have stored the same users at the same time
 		clear(sum)
-		err = im.takeAll(ctx, s.Bootstrap, "bootstrap ", sum)
+		err = im.takeAll(ctx, s.Bootstrap, "bootstrap ", false, sum)
 	}
 	return sum["users"], err
 }
 
-// takeAll imports batches and adds their outcome to sum. It fails if an item could not be stored.
-func (im *Service) takeAll(ctx context.Context, batches []*api.ImportBatch, userScope string, sum api.ImportTallies) error {
+// takeAll imports batches and adds their outcome to sum. Unless isLossy, it fails if an item could not be stored.
+func (im *Service) takeAll(ctx context.Context, batches []*api.ImportBatch, userScope string, isLossy bool, sum api.ImportTallies) error {
 	for _, b := range batches {
 		tallies, err := im.intake.take(ctx, b, im.retainsInMemory(), userScope)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
@@ -83,7 +89,7 @@ func (im *Service) takeAll(ctx context.Context, batches []*api.ImportBatch, user
 		}
 		for _, kind := range slices.Sorted(maps.Keys(tallies)) {
 			t, was := tallies[kind], sum[kind]
-			if len(t.Faults) > 0 && kind != "retained" && kind != "delayed" { // a limit may refuse a message, which decides no access
+			if len(t.Faults) > 0 && !isLossy && kind != "retained" && kind != "delayed" { // a limit may refuse a message, which decides no access
 				return fmt.Errorf("import %s: %s", kind, t.Faults[0])
 			}
 			names := append(was.KeptNames, t.KeptNames...)

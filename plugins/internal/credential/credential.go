@@ -57,6 +57,8 @@ type Plugin struct {
 	// TrustCertificates passes a client to the next plugin instead of rejecting it if its certificate proves its
 	// username.
 	TrustCertificates bool
+	// FileUser is [plugins.Env.FileUser], or nil.
+	FileUser func(name string) (raftstore.Credential, bool)
 
 	store       *raftstore.Store
 	log         *slog.Logger

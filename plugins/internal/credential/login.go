@@ -35,8 +35,19 @@ func (p *Plugin) Blocking() bool { return true }
 
 // HasUser implements engine.UserList. A login by client ID verifies only a username that equals that ID.
 func (p *Plugin) HasUser(username string) bool {
-	_, exists := p.store.View().Credential(p.Table.Kind, username)
+	_, exists, _ := p.find(username)
 	return exists
+}
+
+// find returns the credential with a name.
+func (p *Plugin) find(name string) (c raftstore.Credential, exists, isStored bool) {
+	if p.FileUser != nil {
+		if c, exists = p.FileUser(name); exists {
+			return c, true, false
+		}
+	}
+	c, exists = p.store.View().Credential(p.Table.Kind, name)
+	return c, exists, exists
 }
 
 // AuthLimits implements engine.Limited. Each hash occupies a CPU, and some need a lot of memory.
@@ -62,7 +73,7 @@ func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.D
 	case !ok || r.Password == nil:
 		return backend.Refused("the client sent no password"), true
 	}
-	c, ok := p.store.View().Credential(p.Table.Kind, name)
+	c, ok, isStored := p.find(name)
 	switch {
 	case !ok:
 		return engine.Decision{Result: engine.Ignore}, true
@@ -72,7 +83,7 @@ func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.D
 		return d, false
 	case !c.Check(string(r.Password)):
 		return refused, true
-	case c.Renewable():
+	case isStored && c.Renewable():
 		select {
 		case p.rehashQueue <- &rehashJob{c, string(r.Password)}:
 		default:

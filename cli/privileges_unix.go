@@ -1,0 +1,50 @@
+//go:build unix
+
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/user"
+	"strconv"
+	"syscall"
+)
+
+func newSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+
+// dropPrivileges changes from root to the IDs in the variables PUID and PGID, or else to the named user, as mosquitto does.
+func dropPrivileges(name string) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	uid, gid := os.Getenv("PUID"), os.Getenv("PGID")
+	var groups []string
+	if uid == "" && gid == "" {
+		u, err := user.Lookup(name)
+		if err != nil && name == "mosquitto" {
+			u, err = user.Lookup("nobody")
+		}
+		if err != nil || name == "root" {
+			return err
+		}
+		uid, gid = u.Uid, u.Gid
+		groups, _ = u.GroupIds() // without them, the process has fewer rights
+	}
+	var ids []int
+	for _, text := range append([]string{cmp.Or(uid, "0"), cmp.Or(gid, "0")}, groups...) {
+		id, err := strconv.ParseUint(text, 10, 31)
+		if err != nil {
+			return fmt.Errorf("%q is not a valid value of PUID or PGID", text)
+		}
+		ids = append(ids, int(id))
+	}
+	err := syscall.Setgroups(ids[1:])
+	if err == nil {
+		err = syscall.Setgid(ids[1])
+	}
+	if err == nil {
+		err = syscall.Setuid(ids[0])
+	}
+	return err
+}

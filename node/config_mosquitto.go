@@ -1,0 +1,58 @@
+package node
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// This file has what a node does only if it runs a mosquitto.conf.
+
+// findFileUser returns a user of the password file. Those users exist only in the loaded configuration.
+func (n *Node) findFileUser(name string) (raftstore.Credential, bool) {
+	c, exists := n.startupData().FileUsers[name]
+	return c, exists
+}
+
+// applyPasswordFile disconnects the clients that the reloaded password file does not admit. previous is the configuration before the reload.
+func (n *Node) applyPasswordFile(ctx context.Context, previous *config.Config) error {
+	m := n.LoadedConfig().Mosquitto()
+	if m == nil {
+		return nil
+	}
+	if m.HasPasswords && !previous.Mosquitto().HasPasswords {
+		n.conf.passwordsSince.Store(new(time.Now()))
+	}
+	return n.engine.RecheckLogins(context.WithoutCancel(ctx))
+}
+
+// predatesPasswordFile reports whether a client has sent its username before a reload added the password file, so that nothing has verified it.
+func (n *Node) predatesPasswordFile(l engine.Login) bool {
+	since := n.conf.passwordsSince.Load()
+	return since != nil && l.Account == engine.NoAccount && l.Username != "" && !l.ConnectedAt.IsZero() && l.ConnectedAt.Before(*since)
+}
+
+// forgetSessions empties the store of a node whose mosquitto.conf turns persistence off. A cluster needs the copies in a member's store.
+func (n *Node) forgetSessions(cfg *config.Config) error {
+	if m := cfg.Mosquitto(); m == nil || !m.IsVolatile || !cfg.Bool("store.volatile") || !isStandalone(cfg) {
+		return nil
+	}
+	return os.RemoveAll(n.data.file(StoreDir))
+}
+
+// announceClosedPorts names the variables that open what mosquitto does not have.
+func (n *Node) announceClosedPorts(cfg *config.Config) {
+	if cfg.Mosquitto() == nil {
+		return
+	}
+	if n.listeners.URL("dashboard") == "" && !cfg.IsSet(defaultPasswordKey) {
+		n.logging.always.Info("the console and the REST API are off until an admin password is set", "variable", "LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD")
+	}
+	if n.cluster == nil && !cfg.IsSet("node.cookie") {
+		n.logging.always.Info("the cluster port is off until a cookie is set", "variable", "LACEWING_NODE__COOKIE")
+	}
+}

@@ -121,5 +121,8 @@ func (r *reader) readStandalone(name, text string, f format) error {
 	if r.policy != nil {
 		r.rules(false)
 	}
+	if r.grantsWideFilters() {
+		r.set(name, "zone.external.acl_wide_filters", "on")
+	}
 	return nil
 }

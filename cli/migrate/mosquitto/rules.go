@@ -41,6 +41,10 @@ func (r *reader) rules(anonymous bool) {
 	}
 	r.inv.Rules = text
 	for _, s := range r.policy.sources {
+		if r.grantsWideFilters() {
+			r.whole(inventory.Rules, s.name, s.rules, "becomes acl.conf")
+			continue
+		}
 		r.count(inventory.Row{
 			Kind: inventory.Rules, Name: s.name, Result: inventory.Changed, Leads: true,
 			Why:  "becomes acl.conf, which is checked at SUBSCRIBE: a filter wider than the client's read access is refused, whereas mosquitto delivered the permitted part",
@@ -48,6 +52,9 @@ func (r *reader) rules(anonymous bool) {
 		}, s.rules)
 	}
 }
+
+// grantsWideFilters reports whether a client may subscribe to more than it may read. Only dynamic security has rules for subscribing.
+func (r *reader) grantsWideFilters() bool { return r.policy != nil && !r.policy.hasControl }
 
 // aclConf returns an acl.conf with three parts: rules for users, pattern rules, and rules for anonymous clients.
 // acl.conf cannot select anonymous clients, so their rules come last, after every client with a username has been

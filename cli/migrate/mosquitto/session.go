@@ -48,7 +48,7 @@ func (s *dbImporter) session(c *dbClient) {
 	switch {
 	case !c.listed || !validName(c.id) || c.user != "" && !validName(c.user):
 		s.skipSession(c, s.file, corrupt, saveAgain)
-	case s.isBridge(c) && s.start != nil && slices.ContainsFunc(c.deliveries, func(d dbDelivery) bool { return d.out }):
+	case s.isBridge(c) && s.start != nil && slices.ContainsFunc(c.deliveries, func(d delivery) bool { return d.out }):
 		s.missing(inventory.Queued, s.rowName(c.id), 1, "the queue of a bridge cannot be taken over; let mosquitto deliver it first", "")
 	case s.isBridge(c):
 		s.skipSession(c, s.rowName(c.id), "the session belongs to one of mosquitto's own bridges", "let the bridge empty its queue before you shut down mosquitto")

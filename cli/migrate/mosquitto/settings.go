@@ -87,6 +87,9 @@ func (r *reader) limits(zones []string) {
 	}
 	for _, zone := range zones {
 		key := "zone." + zone + "."
+		if r.grantsWideFilters() {
+			r.set("acl_file", key+"acl_wide_filters", "on")
+		}
 		r.set("max_inflight_messages", key+"max_inflight", strconv.Itoa(inflight))
 		if g.word("max_queued_messages") != "" {
 			r.setApproximate("max_queued_messages", key+"max_mqueue_len", strconv.Itoa(queue),

@@ -32,11 +32,12 @@ func (t translator) publish(u rights) []entry {
 	return t.dollarsFirst(list)
 }
 
-// subscribe returns rules that allow the filters which mosquitto both let the user subscribe to and delivered in full.
+// subscribe returns the rules for a user's subscriptions. For dynamic security, they allow the filters which mosquitto both let the user
+// subscribe to and delivered in full.
 func (t translator) subscribe(u rights) []entry {
 	read := t.translatePlaceholders(u.read)
 	if !u.dynamic {
-		return t.dollarsFirst(t.readable(read))
+		return t.dollarsFirst(read)
 	}
 	var list []entry
 	for _, s := range t.translatePlaceholders(u.subscribe) {
@@ -85,7 +86,7 @@ func within(list []entry, filter string) (out []entry) {
 	return out
 }
 
-// readable converts rules for deliveries into rules for subscriptions. Allow rules that overlap no deny rule come
+// readable converts the delivery rules of dynamic security into rules for subscriptions. Allow rules that overlap no deny rule come
 // first.
 func (t translator) readable(read []entry) []entry {
 	var denials, free, restricted []entry

@@ -14,7 +14,7 @@ func TestSettings(t *testing.T) {
 	for _, c := range []struct{ name, conf, want, left string }{
 		{"defaults", "", `listener.tcp.external=127.0.0.1:1883 listener.tcp.internal=off listener.ws.external=off mqtt.allow_anonymous=false
 			listener.tcp.external.zone=mosquitto1 zone.mosquitto1.allow_anonymous=true zone.internal.enable_acl=on
-			zone.external.session_expiry_interval=0s mqtt.max_packet_size=256MB zone.external.max_mqueue_len=1020 zone.external.mqueue_store_qos0=false`, ""},
+			zone.external.session_expiry_interval=0s mqtt.max_packet_size=256MB zone.external.max_mqueue_len= mqtt.session.max_queue_bytes= zone.external.mqueue_store_qos0=false`, ""},
 		{"listeners", "port 1;listener 2 ::1;mount_point a/;max_qos 1;listener 3 # web;protocol websockets;max_queued_messages 0", `mqtt.allow_anonymous=false
 			listener.tcp.external=1 listener.tcp.mosquitto2=[::1]:2 listener.tcp.mosquitto2.mountpoint=a/ listener.tcp.mosquitto2.zone=mosquitto2
 			zone.mosquitto2.max_qos_allowed=1 zone.mosquitto2.max_mqueue_len=0 listener.ws.external=3`, ""},

@@ -85,8 +85,9 @@ func allows(list []entry, name string) bool {
 	return i >= 0 && list[i].allow
 }
 
-// narrow returns the subfilters of filter for which a resolved list allows every topic.
-func narrow(list []entry, filter string) (parts []string) {
+// narrow returns the subfilters of filter for which a resolved list allows every topic. With withholds, a subfilter may
+// include denied topics, which the node then does not deliver.
+func narrow(list []entry, filter string, withholds bool) (parts []string) {
 	var denials []entry
 	for _, e := range list {
 		part, ok := intersect(filter, e.filter)
@@ -94,7 +95,10 @@ func narrow(list []entry, filter string) (parts []string) {
 		case !ok:
 		case !e.allow:
 			denials = append(denials, e)
-		case slices.ContainsFunc(denials, func(d entry) bool { _, ok := intersect(part, d.filter); return ok }):
+		case slices.ContainsFunc(denials, func(d entry) bool {
+			_, ok := intersect(part, d.filter)
+			return ok && (!withholds || covers(d.filter, part))
+		}):
 		case !slices.ContainsFunc(parts, func(p string) bool { return topic.Covers(p, part) }):
 			parts = append(slices.DeleteFunc(parts, func(p string) bool { return topic.Covers(part, p) }), part)
 		}

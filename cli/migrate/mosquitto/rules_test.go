@@ -21,7 +21,7 @@ func TestRules(t *testing.T) {
 	)
 	for _, c := range []struct{ name, conf, user, id, yes, no string }{
 		{"no rules", "listener 1", "", "c", "# $SYS/#", ""},
-		{"denial within", closed, "six", "c", "plant/a plant/a/# plant/+/x dev/c/# home/six", "plant/key plant/+ plant/# plant/+/# # dev/d public/a"},
+		{"denial within", closed, "six", "c", "plant/a plant/+ plant/# plant/+/x dev/c/# home/six", "plant/key # dev/d public/a"},
 		{"dollars", closed, "seven", "c", "# $SYS/a", "$SYS/# $CONTROL/a"},
 		{"name within a level", closed, "argon", "c", "box-argon", "box-six box-%u public/a"},
 		{"names are data", closed, `x"}.\`, "c", `q"]\`, "t/c t/%c a"},
@@ -46,10 +46,11 @@ func TestRules(t *testing.T) {
 	}
 }
 
-func TestLossIsARow(t *testing.T) {
+func TestDenialWithinAFilterIsPlain(t *testing.T) {
 	inv := read(t, tree(t, files{"acl": "user u\ntopic a/#\ntopic deny a/key/#\n"}), "acl")
-	equal(t, "rows", counted(inv, inventory.Rules, inventory.Changed, "rule for a/# is stricter"), 1)
-	equal(t, "a/open/x", rulesOf(t, inv).Authorize(info("u", "c"), engine.ActionSubscribe, "a/open/x"), engine.Allow)
+	equal(t, "rows", counted(inv, inventory.Rules, inventory.Changed, "is stricter"), 0)
+	equal(t, "wide filters", inv.Settings["zone.external.acl_wide_filters"], "on")
+	equal(t, "a/#", rulesOf(t, inv).Authorize(info("u", "c"), engine.ActionSubscribe, "a/#"), engine.Allow)
 }
 
 func TestControlTopicsAreDeniedAndReported(t *testing.T) {

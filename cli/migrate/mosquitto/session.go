@@ -82,8 +82,8 @@ func (s *dbImporter) skipSession(c *dbClient, name, why, todo string) {
 	}
 }
 
-// subscriptions returns a client's subscriptions, narrowed to the topics that it may read. Unlike mosquitto, a node
-// does not check the rules again on delivery.
+// subscriptions returns a client's subscriptions, narrowed to the topics that it may read, so that an offline
+// session queues no others.
 func (s *dbImporter) subscriptions(c *dbClient, v readAccess) (out []engine.Subscription) {
 	const kind, again = inventory.Subscriptions, "have the client subscribe again, to topics that it may read"
 	places := map[string]int{}
@@ -101,7 +101,7 @@ func (s *dbImporter) subscriptions(c *dbClient, v readAccess) (out []engine.Subs
 			s.skip(kind, s.file, why, "")
 			continue
 		}
-		parts := narrow(v.read, sub.Filter)
+		parts := narrow(v.read, sub.Filter, s.start != nil) // the node of a migration may have other rules
 		if v.all || slices.Contains(parts, sub.Filter) {
 			if add(sub) {
 				s.whole(kind, s.file, 1, "")

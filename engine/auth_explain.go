@@ -3,6 +3,8 @@ package engine
 import (
 	"context"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
 // LoginStep is the result of one authenticator, as reported by ExplainLogin.
@@ -16,30 +18,49 @@ type LoginStep struct {
 // authenticator up to the one that decides. It may block until ctx is done. Its calls do not count against
 // AuthLimits.Concurrent.
 func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decision, steps []LoginStep) {
-	z, _ := e.Zone(r.Zone) // a zone that does not exist overrides nothing
-	hs := &handshake{req: *r}
+	c := e.imaginaryListener(r.Zone).imaginaryConn(ConnInfo{Peer: r.Peer, Proxied: r.Proxied})
+	z, hs := c.zone.load(), &handshake{req: *r}
 	r = &hs.req
-	if r.MayBeAnonymous = e.allowsAnonymous(&z); r.Attributes == nil && z.attributes != nil {
+	if r.MayBeAnonymous = e.allowsAnonymous(z); r.Attributes == nil {
 		r.Attributes = z.initialAttributes(hs)
 	}
-	for _, l := range e.authenticatorsOf(&z) {
+	if d, steps = c.traceAuthenticators(ctx, hs, nil); d.Result == Ignore {
+		hs.anonymous = true
+		steps = append(steps, c.traceAnonymous(hs))
+		d = steps[len(steps)-1].Decision
+	}
+	d.Attributes = r.Attributes.With(d.Attributes)
+	return d, steps
+}
+
+// traceAuthenticators calls the authenticators of the client's zone until one decides. mayAsk is [Probe.MayAsk].
+func (c *Conn) traceAuthenticators(ctx context.Context, hs *handshake, mayAsk func(string) bool) (Decision, []LoginStep) {
+	e := c.l.e
+	var steps []LoginStep
+	for _, a := range e.authenticatorsOf(c.zone.load()) {
+		if a.value.pool != nil && mayAsk != nil && !mayAsk(a.name) {
+			continue
+		}
 		began := e.now()
-		d := l.value.evaluate(ctx, r)
-		steps = append(steps, LoginStep{l.name, d, e.now().Sub(began)})
-		if d.Result != Ignore {
-			d.Attributes = r.Attributes.With(d.Attributes)
+		d := a.value.evaluate(ctx, &hs.req)
+		if steps = append(steps, LoginStep{a.name, d, e.now().Sub(began)}); d.Result != Ignore {
 			return d, steps
 		}
 	}
-	d = Decision{Result: Deny, Why: "no authenticator recognized the client", Attributes: r.Attributes}
-	admits := r.MayBeAnonymous
-	if !admits && e.allowsLocal(&z) {
-		d.Why, admits = notLocalText, (&ConnInfo{Peer: r.Peer, Proxied: r.Proxied}).isLocal()
+	return Decision{}, steps
+}
+
+// traceAnonymous returns the step for a client that no authenticator has recognized.
+func (c *Conn) traceAnonymous(hs *handshake) LoginStep {
+	z := c.zone.load()
+	if code := c.checkAnonymous(hs, z); code != packet.Success {
+		return LoginStep{Decision: Decision{Result: Deny, Code: code, Why: hs.why}}
 	}
-	if admits {
-		d.Result, d.ExactUsername, d.ExactClientID, d.AnyUsername = Allow, true, true, true
+	d := Decision{Result: Allow, ExactUsername: true, ExactClientID: true, AnyUsername: true, Why: "no authenticator recognized the client"}
+	if !c.l.e.allowsAnonymous(z) {
+		d.Why = notLocalText
 	}
-	return d, append(steps, LoginStep{Decision: d})
+	return LoginStep{Decision: d}
 }
 
 // evaluate calls the authenticator directly, without queuing in its auth pool.

@@ -5,87 +5,142 @@ import (
 	"context"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
 // A Probe is an imaginary client for [ProbeLogin].
 type Probe struct {
 	Conn                         ConnInfo
-	ClientID, Username, Password string // an empty username or password is not sent
+	ClientID, Username, Password string
+	HasUsername, HasPassword     bool // the field is sent even if it is empty
 	// Assume, if not nil, takes the place of the authenticators' decision.
 	Assume *Decision
 	// MayAsk, if not nil, selects the Blocking authenticators that are called. The others count as ignoring the client.
 	MayAsk func(authenticator string) bool
+	// AppliesBansAndQuotas adds the checks whose results are temporary.
+	AppliesBansAndQuotas bool
 }
 
-// ProbeResult is what would happen to a [Probe]. Client and Claimant are set only if Code is Success.
+// ProbeResult is what would happen to a [Probe]. The fields from Client on are set only if Code is Success.
 type ProbeResult struct {
 	Code          packet.ReasonCode
-	Authenticator string // the one that has decided, if any
-	Client        ClientInfo
-	Claimant      Claimant
+	Authenticator string      // the one that has decided, if any
+	Steps         []LoginStep // of the authenticators, and of the check that has refused the client otherwise
+	// RefusesCredentials means that the authenticators have refused the client, or that it may not be anonymous.
+	RefusesCredentials bool
+
+	Client   ClientInfo
+	Claimant Claimant
+	Rules    Authorizer // from the login; may be nil
 	// GuardsUsername means that the username would give this client no rights unless its login had verified it.
 	GuardsUsername bool
 }
 
-// ProbeLogin decides a login with the options, zones and tenant of a listener. It creates no session, calls no hook, and changes no
-// counter. It ignores bans, quotas and whether the engine accepts clients at the moment. It may block until ctx is done.
+// ProbeLogin runs the steps of a real login on a listener. It creates no session, calls no hook, and changes no counter. It ignores
+// whether the engine accepts clients at the moment. It may block until ctx is done.
 func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
-	c := &Conn{l: l, info: p.Conn}
-	c.zone.Store(l.opts.Load().zone)
+	c := l.imaginaryConn(p.Conn)
 	hs := &handshake{connect: packet.Connect{
 		Version: packet.V5, CleanStart: true, ClientID: p.ClientID,
-		Username: p.Username, HasUsername: p.Username != "", Password: []byte(p.Password), HasPassword: p.Password != "",
+		Username: p.Username, HasUsername: p.HasUsername || p.Username != "",
+		Password: []byte(p.Password), HasPassword: p.HasPassword || p.Password != "",
 	}}
-	hs.fillRequest(c)
-	if out.Code = c.checkConnect(hs, c.zone.load()); out.Code != packet.Success {
+	r := &hs.req
+	refuse := func(step string, code packet.ReasonCode) ProbeResult {
+		out.Code = code
+		out.Steps = append(out.Steps, LoginStep{Name: step, Decision: Decision{Result: Deny, Code: code, Why: cmp.Or(hs.why, explainRefusalCode(code))}})
 		return out
+	}
+	hs.fillRequest(c)
+	if code := c.checkConnect(hs, c.zone.load()); code != packet.Success {
+		return refuse("limits", code)
 	}
 	if !c.addListenerTenant(hs) {
-		return ProbeResult{Code: packet.NotAuthorized}
+		return refuse("tenants", packet.NotAuthorized)
 	}
+	if p.AppliesBansAndQuotas && c.banned(hs) {
+		return refuse("bans", packet.Banned)
+	}
+
 	var d Decision
-	d, out.Authenticator = p.authenticate(ctx, l, hs)
-	hs.anonymous = d.Result == Ignore
+	switch {
+	case p.Assume != nil:
+		d = *p.Assume
+	case hs.certName && l.options().PeerCertLogin:
+		d = certificateLogin()
+	default:
+		if d, out.Steps = c.traceAuthenticators(ctx, hs, p.MayAsk); d.Result != Ignore {
+			out.Authenticator = out.Steps[len(out.Steps)-1].Name
+		}
+	}
+	if hs.anonymous = d.Result == Ignore; hs.anonymous {
+		step := c.traceAnonymous(hs)
+		if out.Steps = append(out.Steps, step); step.Decision.Result == Deny {
+			d = step.Decision
+		}
+	}
 	if d.Result == Deny || hs.lacksVerifiedName(&d) {
-		out.Code = cmp.Or(d.Code, packet.NotAuthorized)
+		out.Code, out.RefusesCredentials = cmp.Or(d.Code, packet.NotAuthorized), true
 		return out
 	}
-	r := &hs.req
-	r.ClientID = cmp.Or(d.ClientID, tenantname.Trim(r.Tenant, r.ClientID))
-	if d.Username != "" {
-		r.Username, r.HasUsername = d.Username, true
+
+	sentID, sentUsername := r.ClientID, r.Username
+	if code := c.applyNames(hs, &d); code == packet.ClientIdentifierNotValid {
+		return refuse("limits", code)
+	} else if code != packet.Success {
+		return refuse("tenants", code)
 	}
-	if out.Code = c.applyZones(hs, &d); out.Code != packet.Success {
-		return out
+	if p.AppliesBansAndQuotas && c.isBannedAfterLogin(hs, &d, sentID, sentUsername) {
+		return refuse("bans", packet.Banned)
 	}
 	c.username, c.hasUsername, c.superuser = r.Username, r.HasUsername, d.Superuser
-	attributes := r.Attributes.With(d.Attributes)
-	c.mountpoint, out.Code, _ = fillMountpoint(cmp.Or(d.Mountpoint, l.mountpoint(c.zone.load())), c.tenant, r.ClientID, r.Username, attributes)
-	if out.Code == packet.Success {
-		out.Client, out.Claimant = c.describeAdmitted(hs), *c.claimant()
-		out.Client.Attributes = attributes
-		ofListener, _ := c.bothZones()
-		out.GuardsUsername = l.e.distrustsUsername(r.Username, 0, c.tenant, ofListener)
+	d.Attributes = r.Attributes.With(d.Attributes)
+	if _, code := c.setMountpoint(hs, c.zone.load(), &d); code != packet.Success {
+		return refuse("mountpoint", code)
 	}
+	if p.AppliesBansAndQuotas && !c.fitsTenant(r.ClientID) {
+		hs.why = "the tenant " + c.tenant.name + " has reached max_connections, so only a client that is already connected can connect again"
+		return refuse("tenants", packet.QuotaExceeded)
+	}
+	out.Client, out.Claimant, out.Rules = c.describeAdmitted(hs), *c.claimant(), d.Rules
+	out.Client.Attributes = d.Attributes
+	ofListener, _ := c.bothZones()
+	out.GuardsUsername = l.e.distrustsUsername(r.Username, 0, c.tenant, ofListener)
 	return out
 }
 
-// authenticate returns the decision about the probe, and the name of the authenticator that has made it.
-func (p *Probe) authenticate(ctx context.Context, l *Listener, hs *handshake) (Decision, string) {
-	switch {
-	case p.Assume != nil:
-		return *p.Assume, ""
-	case hs.certName && l.options().PeerCertLogin:
-		return Decision{Result: Allow}, ""
+// ProbeZone is [ProbeLogin] on a listener that has the named zone and no other options.
+func (e *Engine) ProbeZone(ctx context.Context, zone string, p Probe) ProbeResult {
+	return ProbeLogin(ctx, e.imaginaryListener(zone), p)
+}
+
+func (e *Engine) imaginaryListener(zone string) *Listener {
+	l := &Listener{e: e}
+	l.opts.Store(&listenerState{zone: e.storedZone(zone)})
+	return l
+}
+
+func (l *Listener) imaginaryConn(info ConnInfo) *Conn {
+	c := &Conn{l: l, info: info}
+	c.zone.Store(l.opts.Load().zone)
+	return c
+}
+
+// fitsTenant reports whether max_connections of the client's tenant, if it has one, would admit it.
+func (c *Conn) fitsTenant(clientID string) bool {
+	sessions := &c.l.e.sessions
+	sessions.mu.RLock()
+	defer sessions.mu.RUnlock()
+	s, _ := sessions.tree.Get(clientID)
+	return c.tenant == nil || c.tenant.admitsConnection(sessions, s, s != nil)
+}
+
+// explainRefusalCode explains a reason code for which a login records no reason of its own.
+func explainRefusalCode(code packet.ReasonCode) string {
+	switch code {
+	case packet.Banned:
+		return "the client ID, the username or the address is banned"
+	case packet.ClientIdentifierNotValid:
+		return "the client ID is not valid, or is longer than max_clientid_len"
 	}
-	for _, a := range l.e.authenticatorsOf(l.opts.Load().zone.load()) {
-		if a.value.pool != nil && p.MayAsk != nil && !p.MayAsk(a.name) {
-			continue
-		}
-		if d := a.value.evaluate(ctx, &hs.req); d.Result != Ignore {
-			return d, a.name
-		}
-	}
-	return Decision{}, ""
+	return code.String()
 }

@@ -130,9 +130,14 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 		return c.beginAuth(b, hs)
 	}
 	if hs.certName && c.l.options().PeerCertLogin {
-		return c.admit(b, hs, Decision{Result: Allow, ExactUsername: true, ExactClientID: true})
+		return c.admit(b, hs, certificateLogin())
 	}
 	return c.authenticate(b, hs, b.e.authenticatorsOf(z))
+}
+
+// certificateLogin returns the decision for a client whose certificate is its login.
+func certificateLogin() Decision {
+	return Decision{Result: Allow, ExactUsername: true, ExactClientID: true}
 }
 
 // banned reports whether the client's ID, username or address is banned.
@@ -151,18 +156,15 @@ func (c *Conn) bannedAs(clientID, username string) bool {
 // bannedFolded reports whether a ban matches another spelling of the client's username or ID. It checks only names that
 // the authenticator may have compared loosely; see Decision.ExactUsername.
 func (c *Conn) bannedFolded(hs *handshake) bool {
-	return c.isSubjectToBans() && c.l.e.bannedFolded(hs.req.ClientID, hs.req.Username, c.foldClientID, c.foldUsername)
-}
-
-func (e *Engine) bannedFolded(clientID, username string, foldsID, foldsUsername bool) bool {
-	if !foldsID {
-		clientID = ""
+	var clientID, username string
+	if c.foldClientID {
+		clientID = hs.req.ClientID
 	}
-	if !foldsUsername {
-		username = ""
+	if c.foldUsername {
+		username = hs.req.Username
 	}
-	check := e.foldedBanCheck.get()
-	return check != nil && (clientID != "" || username != "") && check(clientID, username)
+	check := c.l.e.foldedBanCheck.get()
+	return check != nil && (clientID != "" || username != "") && c.isSubjectToBans() && check(clientID, username)
 }
 
 // cutBridge detects a Mosquitto bridge, which sets the high bit of the protocol level. For a bridge, it returns a copy
@@ -453,20 +455,11 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 		}
 	}
 	sentID, sentUsername := r.ClientID, r.Username
-	r.ClientID = tenantname.Trim(r.Tenant, r.ClientID) // joinTenant adds the prefix last
-	if d.ClientID != "" {
-		r.ClientID, hs.assigned = d.ClientID, hs.assigned && p.ClientID == ""
-	}
-	if d.Username != "" {
-		r.Username, r.HasUsername = d.Username, true
-	}
-	c.foldUsername, c.foldClientID = d.Folds()
-	if code := c.applyZones(hs, &d); code != packet.Success {
+	if code := c.applyNames(hs, &d); code != packet.Success {
 		return c.refuse(b, code)
 	}
 	z := c.zone.load()
-	if hs.namesOpen && c.tenant == nil && c.bannedAs(sentID, sentUsername) ||
-		(d.ClientID != "" || d.Username != "" || c.tenant != nil) && c.bannedAs(r.ClientID, r.Username) || c.bannedFolded(hs) {
+	if c.isBannedAfterLogin(hs, &d, sentID, sentUsername) {
 		return c.refuse(b, packet.Banned)
 	}
 	if hs.waited && c.isOvertaken(r.ClientID) {
@@ -518,6 +511,27 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 		return c.screenWill(b, hs, v, &w.m)
 	}
 	return c.seekSession(b, hs)
+}
+
+// applyNames gives an authenticated client the names that d states, and then its tenant and its zone.
+func (c *Conn) applyNames(hs *handshake, d *Decision) packet.ReasonCode {
+	r := &hs.req
+	r.ClientID = tenantname.Trim(r.Tenant, r.ClientID) // joinTenant adds the prefix last
+	if d.ClientID != "" {
+		r.ClientID, hs.assigned = d.ClientID, hs.assigned && hs.connect.ClientID == ""
+	}
+	if d.Username != "" {
+		r.Username, r.HasUsername = d.Username, true
+	}
+	c.foldUsername, c.foldClientID = d.Folds()
+	return c.applyZones(hs, d)
+}
+
+// isBannedAfterLogin checks the bans that could not be checked before applyNames.
+func (c *Conn) isBannedAfterLogin(hs *handshake, d *Decision, sentID, sentUsername string) bool {
+	keepsOpenNames := hs.namesOpen && c.tenant == nil
+	hasNewNames := d.ClientID != "" || d.Username != "" || c.tenant != nil
+	return keepsOpenNames && c.bannedAs(sentID, sentUsername) || hasNewNames && c.bannedAs(hs.req.ClientID, hs.req.Username) || c.bannedFolded(hs)
 }
 
 // seekSession looks for the session of an admitted client, first on the broker that this one replaces, if there is one.

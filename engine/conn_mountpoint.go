@@ -17,23 +17,34 @@ import (
 // mount sets the client's mountpoint from the template of its login, or else the configured one. It returns a failure
 // code if the result could expose the topics of other clients.
 func (c *Conn) mount(b *Batch, hs *handshake, z *Zone, d *Decision) packet.ReasonCode {
-	r, template := &hs.req, cmp.Or(d.Mountpoint, c.l.mountpoint(z))
-	if template == "" && c.tenant == nil {
-		return packet.Success
+	r := &hs.req
+	template, code := c.setMountpoint(hs, z, d)
+	if code == packet.Success {
+		return code
 	}
-	if c.hasUnverifiedUsername() && insertsUsername(template) {
+	if hs.why == unverifiedMountText {
 		b.e.ReportUnverifiedUsername(&ClientInfo{ClientID: r.ClientID, Username: r.Username}, template)
-		hs.why = unverifiedMountText
-		return packet.NotAuthorized
-	}
-	var code packet.ReasonCode
-	if c.mountpoint, code, hs.why = fillMountpoint(template, c.tenant, r.ClientID, r.Username, d.Attributes); code == packet.Success {
-		c.mounted = levels(c.mountpoint) - 1
 	} else if suppressed, ok := mayLog(&b.e.misnamed, b.now); ok {
 		b.e.log.Warn("client refused: its mountpoint cannot be filled in", "clientid", clipName(r.ClientID), "username", clipName(r.Username),
 			"peer", c.info.Peer, "listener", c.l.name(), "mountpoint", template, "err", hs.why, loglimit.Key, suppressed)
 	}
 	return code
+}
+
+// setMountpoint is mount without its reports.
+func (c *Conn) setMountpoint(hs *handshake, z *Zone, d *Decision) (template string, code packet.ReasonCode) {
+	template = cmp.Or(d.Mountpoint, c.l.mountpoint(z))
+	if template == "" && c.tenant == nil {
+		return "", packet.Success
+	}
+	if c.hasUnverifiedUsername() && insertsUsername(template) {
+		hs.why = unverifiedMountText
+		return template, packet.NotAuthorized
+	}
+	if c.mountpoint, code, hs.why = fillMountpoint(template, c.tenant, hs.req.ClientID, hs.req.Username, d.Attributes); code == packet.Success {
+		c.mounted = levels(c.mountpoint) - 1
+	}
+	return template, code
 }
 
 // fillMountpoint returns the mountpoint of a client of t, which may be nil, or the code and the reason for refusing it.

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -149,49 +148,4 @@ func (c *Conn) keepsTenant(d *Decision) bool {
 	}
 	named := c.l.e.tenants.resembled(d.Username)
 	return d.Username == "" || named == c.tenant || named == nil && c.tenantSource == byListener
-}
-
-// ExplainAdmission completes [Engine.ExplainLogin] for a client that d has allowed. It sets the client's stored names, tenant, zone
-// and mountpoint as a login on a listener without such settings would. The error says why the client would be refused, and step
-// is then "tenants", "mountpoint", "limits" or "bans".
-func (e *Engine) ExplainAdmission(c *ClientInfo, d Decision) (step string, err error) {
-	r := ConnectRequest{ClientID: cmp.Or(d.ClientID, c.ClientID), Username: cmp.Or(d.Username, c.Username)}
-	zone := e.storedZone(c.Zone)
-	ofListener := zone.load()
-	binds := ofListener.UseUsernameAsID
-	t, _, why := e.assignTenant(&r, &d, zone.load(), false)
-	if why == "" {
-		zone, why = e.zoneOf(t, zone)
-	}
-	if why != "" {
-		return "tenants", errors.New(why)
-	}
-	if (binds || zone.load().UseUsernameAsID) && r.Username != "" && d.ClientID == "" {
-		r.ClientID = r.Username
-	}
-	template, verified := cmp.Or(d.Mountpoint, zone.load().Mountpoint), d.VerifiedNames(r.ClientID, r.Username, false)
-	c.UnverifiedUsername = e.distrustsUsername(r.Username, verified, t, zone.load())
-	if c.UnverifiedUsername && insertsUsername(template) {
-		return "mountpoint", errors.New(unverifiedMountText)
-	}
-	if c.Mountpoint, _, why = fillMountpoint(template, t, r.ClientID, r.Username, d.Attributes); why != "" {
-		return "mountpoint", errors.New(why)
-	}
-	if id := t.own(r.ClientID); !ofListener.clientIDFits(id) || !zone.load().clientIDFits(id) {
-		return "limits", errors.New("the client ID is longer than max_clientid_len")
-	}
-	isBannedAsSent := t == nil && e.Banned(c.ClientID, c.Username, c.Peer.Addr())
-	c.ClientID, c.Username, c.HasUsername = r.ClientID, r.Username, c.HasUsername || d.Username != ""
-	c.Tenant, c.Zone = t.nameOrEmpty(), zone.name
-	c.FoldUsername, c.FoldClientID = d.Folds()
-	isBanned := isBannedAsSent || e.Banned(c.ClientID, c.Username, c.Peer.Addr()) || e.bannedFolded(c.ClientID, c.Username, c.FoldClientID, c.FoldUsername)
-	if isBanned && (ofListener.EnableBan || zone.load().EnableBan) {
-		return "bans", errors.New("the client ID, the username or the address is banned; see lacewing ctl banned list")
-	}
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	if s, _ := e.sessions.tree.Get(c.ClientID); t != nil && !t.admitsConnection(&e.sessions, s, s != nil) {
-		return "tenants", errors.New("the tenant " + t.name + " has reached max_connections, so only a client that is already connected can connect again")
-	}
-	return "", nil
 }

@@ -92,6 +92,20 @@ func (c call) entry(r *http.Request) auditlog.Entry {
 	return e
 }
 
+// recordRefusal runs an operation that is not audited. It still writes an entry if the caller's topics have not allowed the request.
+func (s *Server) recordRefusal(c call, w http.ResponseWriter, r *http.Request, next http.HandlerFunc) {
+	if len(c.actor.Topics()) == 0 {
+		next(w, r)
+		return
+	}
+	out := &resultRecorder{statusRecorder: statusRecorder{ResponseWriter: w}}
+	if next(out, r); out.status == http.StatusForbidden {
+		e := c.entry(r)
+		describeResult(&e, audit.Details{}, out, true)
+		s.o.Admin.Audit.Observe(e)
+	}
+}
+
 // record runs next and writes its audit entry.
 func (s *Server) record(c call, w http.ResponseWriter, r *http.Request, next http.HandlerFunc) {
 	log, e := s.o.Admin.Audit, c.entry(r)

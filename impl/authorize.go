@@ -91,7 +91,7 @@ func (s *Server) guard(c call, w http.ResponseWriter, r *http.Request, next http
 		next = redacted(next)
 	}
 	if c.op.audit == auditNever {
-		next(w, r)
+		s.recordRefusal(c, w, r, next)
 		return
 	}
 	if r.Method == http.MethodGet && c.op.audit == auditAlways && c.actor.Kind != caller.Control {

@@ -46,3 +46,10 @@ func TestImportedDigestsLogIn(t *testing.T) {
 		}
 	}
 }
+
+func TestAuditNamesImportedUsers(t *testing.T) {
+	t.Parallel()
+	n := start(t, nil)
+	upload(t, n, "", strings.NewReader("username,password\nann,secret\nbob,secret\n"))
+	awaitText(t, n, "audit?target=bob", "target:auth_username ann bob")
+}

@@ -459,7 +459,8 @@ create_rule:
     name: hot
     actions: [{type: sink, sink: alerts}]
     counters: {actions_failed: 0, actions_succeeded: 0, failed: 0, matched: 0, passed: 0, refused: 0, rows: 0}
-    dead_letters: false
+    dead_letter_limit: 10000
+    dead_letters: true
     description: ''
     dialect: 5
     enabled: true
@@ -479,7 +480,8 @@ list_rules:
       - name: hot
         actions: [{type: sink, sink: alerts}]
         counters: {actions_failed: 0, actions_succeeded: 0, failed: 0, matched: 0, passed: 0, refused: 0, rows: 0}
-        dead_letters: false
+        dead_letter_limit: 10000
+        dead_letters: true
         description: ''
         dialect: 5
         enabled: true
@@ -498,7 +500,8 @@ get_rule:
     name: hot
     actions: [{type: sink, sink: alerts}]
     counters: {actions_failed: 0, actions_succeeded: 0, failed: 0, matched: 0, passed: 0, refused: 0, rows: 0}
-    dead_letters: false
+    dead_letter_limit: 10000
+    dead_letters: true
     description: ''
     dialect: 5
     enabled: true
@@ -521,7 +524,8 @@ put_rule:
     name: hot
     actions: [{topic: alerts/hot, type: republish}]
     counters: {actions_failed: 0, actions_succeeded: 0, failed: 0, matched: 0, passed: 0, refused: 0, rows: 0}
-    dead_letters: false
+    dead_letter_limit: 10000
+    dead_letters: true
     description: ''
     dialect: 5
     enabled: true

@@ -43,7 +43,7 @@ export function act(action: Action, on: Found, expected: number) {
 export const withPending = (text: string, { pending_nodes }: { pending_nodes: string[] }) => (pending_nodes.length ? `${text} ${t.common.pending(pending_nodes.join(', '))}` : text)
 
 type BanType = Schemas['NewBan']['type']
-const endOf = (seconds: string) => new Date(Date.now() + Number(seconds) * 1000)
+const endOf = (seconds: string) => (seconds === 'never' ? undefined : new Date(Date.now() + Number(seconds) * 1000))
 
 /** Asks for a ban of a client ID, a username or an address. */
 export const addBan = (type: BanType = 'client_id', value = '') =>
@@ -53,18 +53,19 @@ export const addBan = (type: BanType = 'client_id', value = '') =>
 		danger: true,
 		fields: {
 			type: { label: t.access.what, choices: t.access.kinds, value: type },
-			value: { label: t.access.who, value, required: true, mono: true, trims: true, blame: /address|value/i },
-			seconds: banLength(),
+			value: { label: t.access.who, hint: t.bans.literal, value, required: true, mono: true, trims: true, blame: /address|value/i },
+			seconds: { ...banLength(), choices: { ...banLength().choices, never: t.bans.permanent } },
 			reason: { label: t.access.reason, placeholder: t.common.optional },
 			disconnect: { label: t.bans.disconnect, type: 'flag', value: 'true' },
 		},
 		async warn({ type, value, seconds }) {
 			const [old] = (await unwrap(lacewing.GET('/bans', { params: { query: { type: type as BanType, value } } }))).items
-			const isLonger = old && (!old.until || new Date(old.until) > endOf(seconds))
+			const end = endOf(seconds)
+			const isLonger = old && end && (!old.until || new Date(old.until) > end)
 			return isLonger && t.bans.shortens(old.until ? moment(old.until) : t.access.never, plain(old.reason) || '–')
 		},
 		async run({ type, value, seconds, reason, disconnect }) {
-			const body = { type: type as BanType, value, until: endOf(seconds).toISOString(), reason: reason || undefined, disconnect: disconnect === 'true' }
+			const body = { type: type as BanType, value, until: endOf(seconds)?.toISOString(), reason: reason || undefined, disconnect: disconnect === 'true' }
 			return withPending(t.actions.banned, await unwrap(lacewing.POST('/bans', { body })))
 		},
 	})

@@ -2,6 +2,7 @@
 import { alarmViews } from './alarms.gen'
 import type { Schemas } from './api'
 import { cluster } from './cluster'
+import { withLocalTimes } from './format'
 import { can } from './login'
 import { to, type ViewName } from './route'
 import { allowed } from './shell/views'
@@ -27,6 +28,26 @@ export function summary({ kind, name = '', severity, figures, node }: Alert): st
 	const isTiebreaker = cluster().nodes.data.value?.items.some((n) => n.node === node && n.tiebreaker)
 	return t.now.sentences[kind]?.({ ...figures, tiebreaker: Number(!!isTiebreaker) }, severity === 'critical')
 }
+
+/** The commands of `lacewing ctl` for which a page exists. The broker's messages are in English, so the names of the pages are too. */
+const commandPages: [RegExp, string][] = [
+	[/^users add/, 'Device users'],
+	[/^config set mqtt\./, 'Settings'],
+	[/^plugins (un)?load/, 'Plugins'],
+	[/^cluster (force-leave|drain --stop)/, 'Nodes'],
+	[/^sessions delete/, 'Clients'],
+	[/^rules show/, 'Rules'],
+	[/^(bridges|webhook) list/, 'Bridges & web hooks'],
+	[/^listeners restart/, 'Listeners'],
+	[/^top/, 'Disk and memory'],
+]
+
+/** Returns the message of an alert with local times, and with a page in place of each command that is quoted or ends the message. */
+export const messageOf = ({ message }: Alert) =>
+	withLocalTimes(message).replace(/(run)?(?::? "lacewing ctl ([^"]+)"|: lacewing ctl ([^;,()]+?)(?=\)?\.?$))/g, (text, run?: string, quoted?: string, last?: string) => {
+		const page = commandPages.find(([command]) => command.test(quoted ?? last!))?.[1]
+		return page ? `${run ? 'use' : ''} the page ${page}` : text
+	})
 
 /** The plugins that have a view of their own. */
 const pluginViews = new Map<string, ViewName>([

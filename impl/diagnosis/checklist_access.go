@@ -159,7 +159,7 @@ func (m *Monitor) checkAnonymous(ctx context.Context) []finding {
 		local := l.newProbe("", "") // a proxy on this machine makes every client local
 		local.Conn.Peer = netip.AddrPortFrom(netip.IPv6Loopback(), remotePeer.Port())
 		if !m.o.Engine.HasLogins() && engine.ProbeLogin(ctx, l.Listener, local).Code == packet.Success {
-			return failed(m.anonymousFix(l, engine.ProbeResult{}), "A local client without credentials is admitted")
+			return failed(m.anonymousFix(l, engine.ProbeResult{}), "A client on the broker's own machine is admitted without credentials")
 		}
 		return found
 	})

@@ -23,6 +23,17 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		same((await read('bans?q=thief')).items.map(({ value, until }) => [value, !!until]), [['thief', true]], 'bans')
 	})
 
+	await step('a ban can be permanent, and the page of its client shows it', async () => {
+		await button('Add ban').click()
+		await field('Duration', dialog).selectOption({ label: 'Permanent' })
+		await answer('Ban', { Value: 'burglar' })
+		same((await read('bans?value=burglar')).items.map(({ until }) => until), [undefined], 'expiry')
+		await go('client/burglar')
+		await main.getByRole('link', { name: 'Banned' }).click()
+		await button('Lift ban', row('burglar')).click()
+		await answer('Lift ban')
+	})
+
 	await step('the rules of a username are named when its user is added or deleted', async () => {
 		await change('PUT', 'acl/users', { items: [{ username: 'heir', rules: [{ permission: 'allow', action: 'all', topic: 'admin/#' }] }] })
 		await go('devices?q=heir')

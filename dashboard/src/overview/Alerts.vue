@@ -1,8 +1,8 @@
 <script setup lang="ts">
 // Active or past alerts, in the API's order.
 import { computed, ref } from 'vue'
-import { next, subjects, summary, type Alert } from '../alert'
-import { moment, since, span, withLocalTimes } from '../format'
+import { messageOf, next, subjects, summary, type Alert } from '../alert'
+import { moment, since, span } from '../format'
 import { t } from '../texts'
 import Badge from '../ui/Badge.vue'
 import Card from '../ui/Card.vue'
@@ -22,7 +22,7 @@ const when = (alert: Alert) => (alert.until ? t.now.lasted(moment(alert.since), 
 		<ul class="list alerts">
 			<li v-for="(alert, i) in shown" :key="[alert.kind === 'plugin_unhealthy' && i, alert.kind, alert.node, alert.client_id, alert.username, alert.topic, alert.name, alert.until].join('\n')">
 				<span><Badge :tone="alert.until ? 'off' : alert.severity === 'notice' ? 'info' : alert.severity">{{ t.now.severity[alert.severity] }}</Badge></span>
-				<span class="grow"><b v-for="name in subjects(alert)" :key="name"><Name :text="name" /></b> {{ summary(alert) }} <span lang="en" :class="{ quiet: summary(alert) }">{{ withLocalTimes(alert.message) }}</span></span>
+				<span class="grow"><b v-for="name in subjects(alert)" :key="name"><Name :text="name" /></b> {{ summary(alert) }} <span lang="en" :class="{ quiet: summary(alert) }">{{ messageOf(alert) }}</span></span>
 				<time class="quiet small" :datetime="alert.since" :title="moment(alert.since)">{{ when(alert) }}</time>
 				<a v-if="next(alert)" :href="next(alert)!.href">{{ next(alert)!.text }} <Icon name="collapsed" /></a>
 			</li>

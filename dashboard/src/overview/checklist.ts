@@ -67,7 +67,7 @@ const commands: Record<string, ViewName> = { admins: 'admins', apikeys: 'keys', 
 export function linkOf({ id }: Check, { fix, nodes }: Check['findings'][number]) {
 	const named = (action?: string) => (can('admin') && action) || t.common.view
 	const ofCommand = [...fix.matchAll(/lacewing ctl (\w+)/g)].flatMap(([, name]) => commands[name!] ?? []).at(-1)
-	const key = ofCommand ? undefined : /\b(?:listener|zone|mqtt|auth|module|management|dashboard|log|cluster|store|node)\.[\w.-]*\w/.exec(fix)?.[0]
+	const key = ofCommand || fix.includes('lacewing ctl cluster') ? undefined : /\b(?:listener|zone|mqtt|auth|module|management|dashboard|log|cluster|store|node)\.[\w.-]*\w/.exec(fix)?.[0]
 	const listener = key && listenerOf(key)
 	if (listener && allowed('listener')) return { href: to('listener', listener, { node: nodes[0], field: fieldOf(key) }), text: t.start.edit_listener(nameOf(listener)) }
 	if (key && !listener) return { href: to('settings', '', { q: key, node: nodes[0] }), text: fix.includes('restart the node') ? t.common.view : named(t.start.edit_setting(key)) }

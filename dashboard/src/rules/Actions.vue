@@ -1,5 +1,6 @@
 <script setup lang="ts">
 // What a rule does with each row.
+import { watch } from 'vue'
 import { lacewing, unwrap, type Schemas } from '../api'
 import { poll } from '../poll'
 import { to } from '../route'
@@ -15,8 +16,13 @@ const actions = defineModel<Action[]>({ required: true })
 const r = t.rules
 const sinks = poll(async (signal) => (await unwrap(lacewing.GET('/sinks', { signal }))).items.map(({ name }) => name), 10)
 
+const lacksSink = ({ type, sink }: Action) => type === 'sink' && !sink
 const add = (type: Action['type']) => (actions.value = [...actions.value, { type, sink: type === 'sink' ? sinks.data.value?.[0] : undefined }])
 const change = (i: number, field: 'sink' | 'topic' | 'qos' | 'retain' | 'payload', value: string) => (actions.value = actions.value.with(i, { ...actions.value[i]!, [field]: value || undefined }))
+// The first sink may be created in another tab, after its action was added.
+watch(sinks.data, (names) => {
+	if (names?.length && actions.value.some(lacksSink)) actions.value = actions.value.map((action) => (lacksSink(action) ? { ...action, sink: names[0] } : action))
+})
 </script>
 
 <template>

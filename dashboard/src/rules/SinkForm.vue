@@ -82,7 +82,7 @@ const test = () =>
 			<Field v-model="description" :label="t.plugins.what" :placeholder="t.common.optional" :disabled="sink?.source === 'file'" beside />
 		</template>
 		<template #result>
-			<Notice v-if="tested" :tone="tested.ok ? 'good' : 'critical'">{{ tested.ok ? t.common.connected : sentence(tested.error ?? '') }}</Notice>
+			<Notice v-if="tested" :tone="tested.ok ? 'good' : 'critical'">{{ tested.ok ? (type === 'http' ? t.sinks.no_request : t.common.connected) : sentence(tested.error ?? '') }}</Notice>
 		</template>
 		<template #buttons><button type="button" :disabled="busy" @click="test">{{ t.common.test_connection }}</button></template>
 	</SettingsForm>

@@ -43,14 +43,15 @@ const plot = computed(() => {
 </script>
 
 <template>
-	<Card v-if="field !== undefined && plot.times.length > 1" :title="t.topics.plot">
+	<Card v-if="field !== undefined && samples.length > 1" :title="t.topics.plot">
 		<template #actions>
 			<span v-if="plot.topics > plotted" class="quiet small">{{ t.topics.plotted(plotted, count(plot.topics)) }}</span>
 			<select v-model="field" :aria-label="t.topics.field">
 				<option v-for="name in fields" :key="name" :value="name">{{ plain(name) || t.client.payload }}</option>
 			</select>
 		</template>
-		<Chart :label="field || t.client.payload" :times="plot.times" :lines="plot.lines" :format="reading" :height="160" readings />
+		<Chart v-if="plot.times.length > 1" :label="field || t.client.payload" :times="plot.times" :lines="plot.lines" :format="reading" :height="160" readings />
+		<p v-else class="quiet">{{ t.topics.one_value }}</p>
 	</Card>
 	<Card :title="t.topics.live" flush>
 		<template #actions>

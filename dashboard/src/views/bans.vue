@@ -40,7 +40,7 @@ const lift = ({ type, value }: Ban) =>
 const optional = (text: string) => (text ? plain(text) : '–')
 const columns: Column<Ban>[] = [
 	{ id: 'who', head: a.who, name: (b) => b.value },
-	{ id: 'as', head: a.what, text: (b) => a.kinds[b.type], from: 'm' },
+	{ id: 'as', head: a.what, text: (b) => a.kinds[b.type], wraps: true },
 	{ id: 'reason', head: a.reason, text: (b) => optional(b.reason), from: 'm' },
 	{ id: 'by', head: a.by, text: (b) => optional(b.by), from: 'm' },
 	{ id: 'until', head: a.until, text: (b) => (b.until ? moment(b.until) : a.never), wraps: true },

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // One client: its status, events, queue, subscriptions and session, and the actions on it.
 import { computed, useTemplateRef } from 'vue'
-import { act, type Action } from '../actions'
+import { act, addBan, type Action } from '../actions'
 import { unwrap, lacewing, orNull, v3, type Schemas } from '../api'
 import { full, trend } from '../columns'
 import { bytes, count, millis, fromBase64, moment, plain, preview, rate, since, span } from '../format'
@@ -23,13 +23,18 @@ import Page from '../ui/Page.vue'
 const id = route.value.id
 const path = { client_id: id }
 // A client without a session can still have events, such as rejected logins.
-const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/clients/{client_id}', { params: { path }, signal })).catch(orNull))
-const queue = poll(async (signal) => can('operator') && unwrap(lacewing.GET('/clients/{client_id}/queue', { params: { path, query: { limit: 10 } }, signal })).catch(orNull))
+const isDots = id === '.' || id === '..' // a browser removes such a segment from a URL
+const { data, error, refresh } = poll(async (signal) => (isDots ? null : unwrap(lacewing.GET('/clients/{client_id}', { params: { path }, signal })).catch(orNull)))
+const queue = poll(async (signal) => can('operator') && !isDots && unwrap(lacewing.GET('/clients/{client_id}/queue', { params: { path, query: { limit: 10 } }, signal })).catch(orNull))
 const subscriptions = poll((signal) => unwrap(lacewing.GET('/subscriptions', { params: { query: { client_id: id, limit: 200 } }, signal })), 10)
+const ban = poll(async (signal) => {
+	const find = async (type: Schemas['BanType'], value?: string) => value && (await unwrap(lacewing.GET('/bans', { params: { query: { type, value } }, signal }))).items[0]
+	return (await find('client_id', id)) || (await find('username', data.value?.username))
+}, 15, [() => data.value?.username])
 
 const past = useTemplateRef('past')
 function after() {
-	for (const part of [refresh, queue.refresh, subscriptions.refresh, past.value?.refresh]) part?.()
+	for (const part of [refresh, queue.refresh, subscriptions.refresh, ban.refresh, past.value?.refresh]) part?.()
 }
 
 const c = t.clients
@@ -72,6 +77,13 @@ const queued = computed(() => queue.data.value || undefined)
 
 const actions = computed((): Action[] => (!data.value || !can('operator') ? [] : data.value.connected ? ['kick', 'ban', 'end_session'] : ['ban', 'end_session']))
 
+/** A client whose ID the broker has assigned returns with another ID, so its ban needs its username or its address. */
+function start(action: Action) {
+	const { username, address = '' } = data.value!
+	if (action !== 'ban' || !/^auto[a-z2-7]{16}$/.test(id)) return act(action, { client_ids: [id] }, 1)
+	return username ? addBan('username', username) : addBan('ip_address', address.replace(/:\d+$/, '').replace(/[[\]]/g, ''))
+}
+
 const unsubscribe = (filter: string) =>
 	ask({
 		title: p.unsubscribe_title,
@@ -99,13 +111,14 @@ const filters: Column<Schemas['Subscription']>[] = [
 	<Page :name="id" parent="clients" :error="error">
 		<template #status>
 			<Badge v-if="data" :tone="data.connected ? 'good' : 'off'">{{ (data.connected ? p.on : p.off)(since(data.since)) }}</Badge>
+			<a v-if="ban.data.value" :href="to('bans', '', { q: ban.data.value.value })"><Badge tone="critical">{{ p.banned }}</Badge></a>
 		</template>
 		<template #actions>
 			<a class="button" :href="to('explain', '', { receiver: id })">{{ p.why }}</a>
-			<button v-for="action in actions" :key="action" type="button" :class="{ danger: action !== 'kick' }" @click="act(action, { client_ids: [id] }, 1).then(after)">{{ t.actions[action].verb }}</button>
+			<button v-for="action in actions" :key="action" type="button" :class="{ danger: action !== 'kick' }" @click="start(action).then(after)">{{ t.actions[action].verb }}</button>
 		</template>
 		<Facts v-if="data" :facts="tiles" tiles />
-		<Card v-else-if="data === null" flush><Empty icon="cable" :text="p.no_session" /></Card>
+		<Card v-else-if="data === null" flush><Empty icon="cable" :text="isDots ? p.dots : p.no_session" /></Card>
 		<div :class="data ? 'split reverse' : 'stack'">
 			<div class="stack">
 				<Card :title="t.menu.events" flush><Events ref="past" :client="id" :size="8" /></Card>

@@ -28,7 +28,9 @@ const pattern = () => (tenant.value ? `id:${tenant.value}:*${q.value.replace(/^i
 const search = computed(() => ({ q: pattern(), state: state.value, node: node.value || undefined }))
 const filtered = computed(() => !!(q.value || node.value || tenant.value) || state.value !== 'all')
 
-const cursors = ref<string[]>([])
+// The pages are in the URL, so that Back returns to the same one.
+const pages = parameter('pages', '')
+const cursors = computed({ get: () => pages.value.split(' ').filter(Boolean).map(decodeURIComponent), set: (all) => (pages.value = all.map(encodeURIComponent).join(' ')) })
 const chosen = ref(can('operator') ? new Set<string>() : undefined)
 function restart() {
 	cursors.value = []

@@ -154,7 +154,7 @@ const columns = computed((): Column<Schemas['DeviceUser']>[] => [
 			<button type="button" @click="importing = true"><Icon name="upload" />{{ d.import }}</button>
 			<button type="button" class="primary" @click="add"><Icon name="plus" />{{ d.add }}</button>
 		</template>
-		<Notice v-if="isFirst && !isOpen">{{ d.no_logins }}</Notice>
+		<Notice v-if="isFirst && !isOpen && data?.total === 0">{{ d.no_logins }}</Notice>
 		<Notice v-if="unloaded" :tone="data?.total ? 'warning' : 'info'">
 			{{ d.unloaded(unloaded.name) }}
 			<template v-if="can('admin')" #actions><button type="button" @click="switchPlugin(unloaded.name, true).then(plugins?.refresh)">{{ d.load }}</button></template>

@@ -80,7 +80,7 @@ const columns: Column<Key>[] = [
 	{ id: 'name', head: t.common.name, text: (k) => plain(k.name), from: 'm' },
 	{ id: 'role', head: t.roles.title, wraps: true },
 	{ id: 'enabled', head: t.clients.state, from: 'm' },
-	{ id: 'expires', head: a.until, text: (k) => (k.expires ? moment(k.expires) : a.never), from: 'l' },
+	{ id: 'expires', head: a.until, text: (k) => (k.expires ? moment(k.expires) : a.never), wraps: true },
 ]
 </script>
 

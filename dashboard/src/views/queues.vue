@@ -2,8 +2,7 @@
 // The longest client queues and the shared subscription queues, with their trends.
 import { computed } from 'vue'
 import { unwrap, lacewing, type Schemas } from '../api'
-import { trend } from '../columns'
-import { count, rate, span } from '../format'
+import { count } from '../format'
 import Clients from '../parts/Clients.vue'
 import Table, { type Column } from '../ui/Table.vue'
 import { poll } from '../poll'
@@ -18,15 +17,11 @@ const clients = poll((signal) => unwrap(lacewing.GET('/top/clients', { params: {
 const groups = poll((signal) => unwrap(lacewing.GET('/groups', { params: { query: { limit: 50 } }, signal })), 5)
 const error = computed(() => clients.error.value || groups.error.value)
 
-const c = t.clients
 const columns: Column<Schemas['Group']>[] = [
 	{ id: 'group', head: t.queues.group, name: (g) => g.group },
 	{ id: 'filter', head: t.queues.filter, name: (g) => g.filter },
 	{ id: 'members', head: t.queues.members, about: t.queues.members_about, numeric: true },
-	{ id: 'queue', head: c.queue, text: (g) => count(g.queue), numeric: true },
-	{ id: 'trend', head: c.trend, text: trend, from: 'm' },
-	{ id: 'age', head: c.age, about: c.about.age, text: (g) => span(g.age), numeric: true, from: 'm' },
-	{ id: 'out', head: c.out, about: c.about.out, text: (g) => rate(g.out), numeric: true, from: 'm' },
+	{ id: 'queue', head: t.queues.members_queue, about: t.queues.members_queue_about, text: (g) => count(g.queue), numeric: true },
 ]
 </script>
 

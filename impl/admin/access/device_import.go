@@ -138,6 +138,7 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 		return nil, status, err
 	}
 	status.Id, status.State = rand.Text(), api.UserImportHashing
+	audit.Summarize(ctx, describeImport(kind, rows))
 	audit.Change(ctx, nil, status)
 	j, recordOutcome := &userImport{status: status, ended: make(chan struct{})}, audit.Continue(ctx)
 	ctx, j.cancel = context.WithCancel(raftstore.WithReceipt(context.Background()))
@@ -169,6 +170,15 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 		})
 	})
 	return j, status, nil
+}
+
+// describeImport returns the kind and as many names as an audit entry holds.
+func describeImport(kind CredentialKind, rows []importRow) string {
+	text := []byte(kind)
+	for i := 0; i < len(rows) && len(text) <= audit.MaxValue; i++ {
+		text = append(append(text, ' '), rows[i].credential.ID...)
+	}
+	return string(text)
 }
 
 // Import is like Start, but returns when the import has ended. An import that has not stored all users is an error.

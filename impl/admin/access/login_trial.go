@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
@@ -35,57 +36,56 @@ type LoginTrial struct{ Cluster *admin.Cluster }
 
 // Run asks the authenticators and the sources of access rules about a client that does not connect.
 func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
-	client := engine.ClientInfo{ClientID: in.ClientId, Zone: "external"}
-	if in.Username != nil {
-		client.Username, client.HasUsername = *in.Username, true
+	probe := engine.Probe{
+		ClientID: in.ClientId, Username: conv.Deref(in.Username), Password: conv.Deref(in.Password),
+		HasUsername: in.Username != nil, HasPassword: in.Password != nil, AppliesBansAndQuotas: true,
 	}
-	audit.Target(ctx, strings.TrimSpace(client.ClientID+" "+client.Username))
+	audit.Target(ctx, strings.TrimSpace(probe.ClientID+" "+probe.Username))
+	out := api.LoginTested{Login: []api.AccessAnswer{}}
+	note := func(by string, v engine.Verdict, why string) { out.Login = append(out.Login, s.answer(by, v, why, 0)) }
 	address, err := netip.ParseAddr(cmp.Or(strings.TrimSpace(conv.Deref(in.Address)), "127.0.0.1"))
 	if err != nil {
-		return api.LoginTested{Login: []api.AccessAnswer{s.answer("address", engine.Deny, "the address must be an IP address without a port", 0)}}
-	}
-	client.Peer = netip.AddrPortFrom(address, 0)
-	login := engine.ConnectRequest{
-		ClientID: client.ClientID, Username: client.Username, HasUsername: client.HasUsername, Peer: client.Peer, Zone: client.Zone, CleanStart: true,
-	}
-	if in.Password != nil {
-		login.Password = []byte(*in.Password)
-	}
-	d, steps := s.Cluster.Engine.ExplainLogin(ctx, &login)
-	out := api.LoginTested{Allowed: d.Result == engine.Allow, Superuser: d.Superuser, Login: []api.AccessAnswer{}}
-	for _, step := range steps {
-		out.Login = append(out.Login, s.answer(nameOrSetting(step.Name, "allow_anonymous"), step.Decision.Result, step.Decision.Why, step.Took))
-	}
-	isAssumed := !out.Allowed
-	if isAssumed && (in.Topic == nil || in.Username == nil || conv.Deref(in.Password) != "") {
+		note("address", engine.Deny, "the address must be an IP address without a port")
 		return out
 	}
-	if isAssumed { // an operator rarely knows the password of a device
-		d = engine.Decision{Result: engine.Allow, Attributes: d.Attributes}
-		out.Login = append(out.Login, s.answer("assumption", engine.Ignore, assumedLoginText, 0))
+	probe.Conn.Peer = netip.AddrPortFrom(address, 0)
+	e := s.Cluster.Engine
+	tryLogin := func() engine.ProbeResult {
+		r := e.ProbeZone(ctx, "external", probe)
+		for _, step := range r.Steps {
+			out.Login = append(out.Login, s.answer(nameOrSetting(step.Name, "allow_anonymous"), step.Decision.Result, step.Decision.Why, step.Took))
+		}
+		return r
 	}
-	if step, err := s.Cluster.Engine.ExplainAdmission(&client, d); err != nil {
-		out.Allowed = false
-		out.Login = append(out.Login, s.answer(step, engine.Deny, err.Error(), 0))
+	r := tryLogin()
+	out.Allowed = r.Code == packet.Success
+	lacksPassword := in.Username != nil && probe.Password == "" // an operator rarely knows the password of a device
+	if r.RefusesCredentials && lacksPassword && in.Topic != nil {
+		note("assumption", engine.Ignore, assumedLoginText)
+		probe.Assume = &engine.Decision{Result: engine.Allow}
+		r = tryLogin()
+	}
+	if r.Code != packet.Success {
 		return out
 	}
-	z, _ := s.Cluster.Engine.Zone(client.Zone)
-	isAnonymous := !isAssumed && steps[len(steps)-1].Name == ""
-	claimant := engine.NewClaimant(client.Username, d.VerifiedNames(client.ClientID, client.Username, false), isAnonymous, z.RejectOtherUser)
-	nodes, _ := askRejects.Ask(ctx, s.Cluster, "", claim{client.ClientID, *claimant}) // the response names the nodes that are missing
+	out.Superuser = r.Client.Superuser
+	nodes, _ := askRejects.Ask(ctx, s.Cluster, "", claim{r.Client.ClientID, r.Claimant}) // it fails only by omitting nodes
 	if slices.ContainsFunc(nodes, func(n admin.Of[bool]) bool { return n.Value }) {
 		out.Allowed = false
-		out.Login = append(out.Login, s.answer("session", engine.Deny, "the client ID belongs to another user's session", 0))
+		note("session", engine.Deny, "the client ID belongs to another user's session")
 		return out
 	}
-	if client.Mountpoint != "" {
-		out.Login = append(out.Login, s.answer("mountpoint", engine.Allow, "topics get the prefix "+client.Mountpoint, 0))
+	if len(nodes) < len(s.Cluster.Nodes()) {
+		note("session", engine.Ignore, "it is unknown whether the client ID belongs to another user's session, because a node does not answer")
+	}
+	if r.Client.Mountpoint != "" {
+		note("mountpoint", engine.Allow, "topics get the prefix "+r.Client.Mountpoint)
 	}
 	if in.Topic == nil {
 		return out
 	}
-	client.Superuser, client.Attributes = d.Superuser, d.Attributes
-	p := s.Cluster.Engine.PredictLogin(ctx, client, d.Rules)
+	z, _ := e.Zone(r.Client.Zone)
+	p := e.PredictLogin(ctx, r.Client, r.Rules)
 	out.Publish, out.Subscribe = s.describe(s.predictPublish(p, &z, *in.Topic)), s.describe(p.Subscribe(*in.Topic))
 	return out
 }

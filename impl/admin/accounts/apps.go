@@ -67,6 +67,9 @@ func (s *Service) CreateApp(ctx context.Context, a App) (secret string, err erro
 	if strings.Contains(a.ID, ":") {
 		return "", admin.Fail(admin.BadParam, "the ID of an API key cannot contain a colon, which ends the ID in Basic authentication")
 	}
+	if a.ID == "." || a.ID == ".." {
+		return "", admin.Fail(admin.BadParam, "the ID of an API key cannot be . or .., because a URL cannot name it")
+	}
 	roles, err := chooseRoles(a.Role, a.Roles, App{})
 	if err == nil {
 		err = setScope(&row, roles, a.Topics)

@@ -75,6 +75,7 @@ export default {
 		none: 'There are no sinks. Create one for PostgreSQL, MySQL, InfluxDB, Kafka, HTTP or MQTT.',
 		name_about: 'Rules refer to the sink by this name.',
 		used_by: (rules: string) => `Rules that write to this sink: ${rules}`,
+		no_request: 'The connection succeeded. No request was sent, so the path and the credentials are not tested.',
 		unused: 'No rule writes to this sink yet. Add it to a rule as an action.',
 		delete_means: 'A sink can be deleted only if no rule uses it and its queue is empty.',
 		hints: {

@@ -141,7 +141,7 @@ export default {
 		leader: 'Leader',
 		running: 'Running',
 		sessions: 'Sessions',
-		processor: 'CPU',
+		processor: 'Machine CPU',
 		memory: 'Memory',
 		sync: 'Disk sync',
 		release: 'Version',

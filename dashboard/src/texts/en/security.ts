@@ -133,7 +133,7 @@ export default {
 		unloaded: (plugin: string) => `These users take effect when the plugin ${plugin} is loaded on all nodes.`,
 		load: 'Load plugin',
 		anonymous: 'Anonymous access is on, so clients can connect without credentials.',
-		no_logins: 'Only clients on the broker’s machine can connect. Add a device user here or with lacewing ctl users add NAME, or admit everybody with lacewing ctl config set mqtt.allow_anonymous true.',
+		no_logins: 'Only clients on the broker’s machine can connect. Add a device user here, or admit everybody with the setting mqtt.allow_anonymous.',
 		first: 'The first user also loads its plugin on all nodes. Local clients then need a login too.',
 		first_locks_out: (n: string) => `That locks out the connected clients that have no login: ${n}.`,
 		export_title: 'Export device users',
@@ -222,6 +222,8 @@ export default {
 		search: 'Search bans',
 		no_match: 'No bans match. Change the search.',
 		none: 'Nobody is banned. Add a ban to keep out a client ID, a username or an IP address.',
+		permanent: 'Permanent',
+		literal: 'The name must match exactly: * is not a wildcard. An address can be a range, such as 10.0.0.0/8.',
 		shortens: (until: string, reason: string) => `This would replace a longer ban (expires: ${until}, reason: ${reason}).`,
 	},
 	certificates: {

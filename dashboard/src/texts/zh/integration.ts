@@ -76,6 +76,7 @@ const zh: typeof en = {
 		none: '还没有数据目标。可为 PostgreSQL、MySQL、InfluxDB、Kafka、HTTP 或 MQTT 新建一个。',
 		name_about: '规则通过此名称引用该数据目标。',
 		used_by: (rules) => `写入此数据目标的规则：${rules}`,
+		no_request: '连接成功。未发送请求，因此未测试路径和凭据。',
 		unused: '还没有规则写入此数据目标。请将其添加为规则的动作。',
 		delete_means: '只有未被规则使用且队列为空的数据目标才能删除。',
 		hints: {

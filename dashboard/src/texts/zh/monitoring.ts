@@ -181,7 +181,7 @@ const zh: typeof en = {
 		leader: '领导者',
 		running: '运行中',
 		sessions: '会话',
-		processor: 'CPU',
+		processor: '主机 CPU',
 		memory: '内存',
 		sync: '磁盘同步',
 		release: '版本',

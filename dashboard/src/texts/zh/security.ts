@@ -134,7 +134,7 @@ const zh: typeof en = {
 		unloaded: (plugin) => `在所有节点启用插件 ${plugin} 后，这些用户才会生效。`,
 		load: '启用插件',
 		anonymous: '匿名访问已开启，客户端无需凭据即可连接。',
-		no_logins: '目前只有本机客户端可以连接。请在此处或用 lacewing ctl users add NAME 添加设备用户，或用 lacewing ctl config set mqtt.allow_anonymous true 允许所有客户端。',
+		no_logins: '只有与 Broker 在同一台机器上的客户端可以连接。请在此添加设备用户，或通过设置 mqtt.allow_anonymous 允许所有人连接。',
 		first: '添加第一个用户时会在所有节点上加载其插件。此后本机客户端也需要登录。',
 		first_locks_out: (n) => `已连接但没有登录凭据的客户端将被拒绝：${n} 个。`,
 		export_title: '导出设备用户',
@@ -223,6 +223,8 @@ const zh: typeof en = {
 		search: '搜索封禁',
 		no_match: '没有匹配的封禁。请修改搜索条件。',
 		none: '没有封禁。可按客户端 ID、用户名或 IP 地址添加封禁。',
+		permanent: '永久',
+		literal: '名称必须完全匹配，* 不是通配符。地址可以是网段，例如 10.0.0.0/8。',
 		shortens: (until, reason) => `这会取代一个期限更长的封禁（截止：${until}，原因：${reason}）。`,
 	},
 	certificates: {

@@ -97,7 +97,7 @@ func moveStateIn(a api.PeerMoveState) engine.MoveState {
 			RetainHandling: byte(x.RetainHandling), ID: uint32(x.Id),
 		}}
 		sub.Given, sub.Owed = textIn(x.Given)
-		sub.Assigned = x.Assigned
+		sub.Assigned, sub.Parts = x.Assigned, engine.NewParts(x.Parts)
 		s.Subscriptions = append(s.Subscriptions, sub)
 	}
 	for _, x := range a.Releases {
@@ -124,7 +124,7 @@ func MoveStateOut(s engine.MoveState) api.PeerMoveState {
 	for _, x := range s.Subscriptions {
 		a.Subscriptions = append(a.Subscriptions, api.PeerMoveSubscription{
 			Filter: x.Filter, Share: x.Share, Qos: int(x.QoS), NoLocal: x.NoLocal, RetainAsPublished: x.RetainAsPublished,
-			RetainHandling: int(x.RetainHandling), Id: int64(x.ID), Given: textOut(x.Given, x.Owed), Assigned: x.Assigned,
+			RetainHandling: int(x.RetainHandling), Id: int64(x.ID), Given: textOut(x.Given, x.Owed), Assigned: x.Assigned, Parts: x.Parts.List(),
 		})
 	}
 	for _, x := range s.Releases {

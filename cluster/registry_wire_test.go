@@ -55,6 +55,7 @@ func TestHomesOnTheWire(t *testing.T) {
 			{Subscription: engine.Subscription{Filter: "f", Share: "s", QoS: 1, NoLocal: true, RetainAsPublished: true, RetainHandling: 2, ID: 1 << 27}},
 			{Subscription: engine.Subscription{Filter: "g/#"}, Owed: true},
 			{Subscription: engine.Subscription{Filter: "h/#"}, Owed: true, Given: "h/i"},
+			{Subscription: engine.Subscription{Filter: "+/w"}, Parts: engine.NewParts([]string{"a/w", "b/w"})},
 		},
 		Releases: []engine.StoredRelease{{ID: 65535, At: 8}},
 	}

@@ -19,6 +19,7 @@ type revocation struct {
 	queue          accessQueue
 	exemptions     chain[func(*ClientInfo, Subscription) bool]
 	storesAssigned callback[func() bool] // see SetAssignedCheck
+	storesParts    callback[func() bool] // see SetWideFilterCheck
 
 	inDoubt       callback[func() bool] // see SetLoginDoubt
 	loginCheck    callback[LoginCheck]
@@ -50,8 +51,9 @@ func (e *Engine) Revocations() Revocations {
 }
 
 // ReviseAccess tells the engine that rules, an entry of the authorization chain, has changed at the given time, or
-// that Settings.ACLNoMatch or Zone.EnableACL has. It clears all cached decisions. Call RecheckSubscriptions to apply the change to the
-// connected clients. After a restart, call ReviseAccess with the time of the last change, which the restored sessions may have missed.
+// that Settings.ACLNoMatch, Zone.EnableACL or Zone.ACLWideFilters has. It clears all cached decisions. Call RecheckSubscriptions to apply
+// the change to the connected clients. After a restart, call ReviseAccess with the time of the last change, which the restored sessions may
+// have missed.
 //
 // If rules is nil, they cannot be read and deny everything. No subscription is then suspended until the next call.
 func (e *Engine) ReviseAccess(rules Authorizer, changed time.Time) {

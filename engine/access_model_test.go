@@ -33,6 +33,7 @@ type modelRule struct {
 	deny, equal    bool
 	client, filter string // an empty client ID selects everyone
 	ofService      bool   // it is asked only about filters, and hides no topic
+	ofBackend      bool
 }
 
 func (r modelRule) matches(client, name string) bool {
@@ -95,6 +96,7 @@ type modelClient struct {
 	*movingClient
 	modelLogin
 	decision atomic.Pointer[engine.Decision] // for its next login
+	isWide   bool                            // its zone grants wide filters
 	node     int                             // -1 while it is offline
 	filters  []string
 	list     []modelRule
@@ -115,6 +117,7 @@ type accessModel struct {
 	table      []modelRule // of the backend
 	common     []modelRule
 	asksTopics bool
+	isWide     bool         // the zone grants wide filters, and the rules end by denying everything
 	file       swappedRules // the users' lists and the common rules
 	source     changingBackend
 	clients    []*modelClient
@@ -155,12 +158,54 @@ func firstRule(rules []modelRule, client, name string) (i int, deny bool) {
 	return i, rules[i].deny
 }
 
+// rulesForParts returns the rules that may grant parts of a filter that is denied as a whole.
+func (c *modelClient) rulesForParts(rules []modelRule, filter string) []modelRule {
+	if !c.isWide || !topic.HasWildcard(filter) {
+		return nil
+	}
+	denial, _ := firstRule(rules, c.id, filter)
+	backend := slices.IndexFunc(rules, func(r modelRule) bool { return r.ofBackend })
+	for i, r := range rules {
+		if i == backend && (r.ofService || denial < i) || r.deny && r.filter == filter && r.matches(c.id, filter) {
+			return rules[:i]
+		}
+	}
+	return rules
+}
+
+// grantsPart reports whether a filter that is denied as a whole gets a topic.
+func (c *modelClient) grantsPart(rules []modelRule, filter, name string) bool {
+	rules = c.rulesForParts(rules, filter)
+	i, deny := firstRule(rules, c.id, name)
+	return topic.Match(filter, name) && i < len(rules) && !deny
+}
+
+// modelNames has a topic for each combination of the levels that the rules can tell apart.
+var modelNames = func() (all []string) {
+	parents := []string{""}
+	for _, levels := range []string{"abjz", "xyoz", "ybz", "123z", "z"} {
+		var children []string
+		for _, parent := range parents {
+			for _, level := range levels {
+				all, children = append(all, parent+string(level)), append(children, parent+string(level)+"/")
+			}
+		}
+		parents = children
+	}
+	return all
+}()
+
+func (c *modelClient) maySubscribe(rules []modelRule, filter string) bool {
+	_, deny := firstRule(rules, c.id, filter)
+	return !deny || slices.ContainsFunc(modelNames, func(name string) bool { return c.grantsPart(rules, filter, name) })
+}
+
 func (c *modelClient) mayReceive(rules []modelRule, name string) bool {
 	at := slices.IndexFunc(rules, func(r modelRule) bool { return !r.ofService && r.matches(c.id, name) })
 	deny := at >= 0 && rules[at].deny
 	return slices.ContainsFunc(c.filters, func(filter string) bool {
 		grant, suspended := firstRule(rules, c.id, filter)
-		return !suspended && topic.Match(filter, name) && (!deny || grant <= at)
+		return !suspended && topic.Match(filter, name) && (!deny || grant <= at) || suspended && c.grantsPart(rules, filter, name)
 	})
 }
 
@@ -182,7 +227,8 @@ func (c *modelClient) noteMatch(rules []modelRule, name, payload string) {
 	for _, rules := range versions {
 		c.matched[payload] = c.matched[payload] || slices.ContainsFunc(c.filters, func(filter string) bool {
 			_, suspended := firstRule(rules, c.id, filter)
-			return (!suspended || c.isUnknown) && topic.Match(filter, name)
+			isInPart := slices.ContainsFunc(c.rulesForParts(rules, filter), func(r modelRule) bool { return !r.deny && r.matches(c.id, name) })
+			return (!suspended || isInPart || c.isUnknown) && topic.Match(filter, name)
 		})
 	}
 }
@@ -194,6 +240,7 @@ func (m *accessModel) draw(list []string) string { return list[m.random.IntN(len
 func (m *accessModel) drawRules(n int) (rules []modelRule) {
 	for range n {
 		r := modelRule{deny: m.random.IntN(3) > 0, equal: m.random.IntN(6) == 0, client: m.draw([]string{"", "c0", "c1", "c2"})}
+		r.deny = r.deny != m.isWide // parts need allow rules
 		r.filter = m.draw(slices.Concat(modelTopics, modelFilters, modelJobs, modelJobs))
 		rules = append(rules, r)
 	}
@@ -203,7 +250,7 @@ func (m *accessModel) drawRules(n int) (rules []modelRule) {
 func (m *accessModel) drawTable(n int) {
 	m.table = m.drawRules(n)
 	for i := range m.table {
-		m.table[i].ofService = m.asksTopics
+		m.table[i].ofBackend, m.table[i].ofService = true, m.asksTopics
 	}
 	m.source.Store(compileModel(m.t, m.table))
 }
@@ -244,6 +291,9 @@ func (m *accessModel) changeRules() {
 		if suspendsGroup || m.random.IntN(4) == 0 {
 			file = slices.Insert(file, 0, modelRule{deny: true, equal: true, client: c.id, filter: jobFilter})
 		}
+	}
+	if m.isWide {
+		file = append(file, modelRule{filter: "marker/for/client/+"}, modelRule{deny: true, filter: "#"})
 	}
 	m.common = file
 	m.storeFile()
@@ -346,7 +396,7 @@ func (m *accessModel) noteCrash(node int) {
 		if c.node == node {
 			c.leave(m.rulesOf(c))
 		}
-		hasOwnRights := c.superuser || len(c.token) > 0
+		hasOwnRights := c.superuser || len(c.token) > 0 || m.isWide // without the login, a wide filter does not become a whole one
 		c.isUnknown = c.isUnknown || c.node < 0 && hasOwnRights
 	}
 }
@@ -534,7 +584,7 @@ func (m *accessModel) step() {
 		c.f.say(&packet.Unsubscribe{PacketID: 8, Filters: []string{filter}})
 		c.filters = slices.DeleteFunc(c.filters, func(f string) bool { return f == filter })
 	default:
-		if _, deny := firstRule(m.rulesOf(c), c.id, filter); !deny {
+		if c.maySubscribe(m.rulesOf(c), filter) {
 			c.filters = append(c.filters, filter)
 			for name, payload := range m.retained[c.node] {
 				if topic.Match(filter, name) {
@@ -553,7 +603,9 @@ func (m *accessModel) prepare(e *engine.Engine, strategy engine.SharedStrategy) 
 	s := e.Settings()
 	s.ACLCache.TTL = modelTTL
 	internal, _ := e.Zone(engine.DefaultZoneName)
-	internal.EnableACL = false
+	external := internal
+	internal.EnableACL, external.ACLWideFilters = false, m.isWide
+	testkit.Must(m.t, e.SetZone(engine.DefaultZoneName, external))
 	testkit.Must(m.t, errors.Join(e.Configure(s), e.SetZone("internal", internal), e.SetGroupStrategies(map[string]engine.SharedStrategy{"g": strategy})))
 	e.AddAuthenticator("model", 1, m)
 	e.AddAuthorizer("file", -1, &m.file)
@@ -567,9 +619,9 @@ func (m *accessModel) prepare(e *engine.Engine, strategy engine.SharedStrategy) 
 	e.ReviseAccess(&m.file, m.changed)
 }
 
-func runAccessModel(t *testing.T, seed int) {
+func runAccessModel(t *testing.T, seed int, isWide bool) {
 	strategies := []engine.SharedStrategy{engine.SharedRandom, engine.SharedHashTopic, engine.SharedSticky, engine.SharedRoundRobin, engine.SharedLocal}
-	m := &accessModel{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), live: []int{0, 1, 2}, asksTopics: seed%2 == 1}
+	m := &accessModel{t: t, random: rand.New(rand.NewPCG(uint64(seed), 0)), live: []int{0, 1, 2}, asksTopics: seed%2 == 1, isWide: isWide}
 	m.source.onFailure = engine.Deny
 	m.drawTable(seed % 3 * 2)
 	m.cluster = newScene(t, 3, func(c *testCluster) {
@@ -579,7 +631,7 @@ func runAccessModel(t *testing.T, seed int) {
 		}
 	}, replicated)
 	for i := range 3 {
-		c := &modelClient{movingClient: m.cluster.movingClient(fmt.Sprint("c", i)), due: map[string]string{}, matched: map[string]bool{}}
+		c := &modelClient{movingClient: m.cluster.movingClient(fmt.Sprint("c", i)), due: map[string]string{}, matched: map[string]bool{}, isWide: isWide}
 		c.observe = func(p packet.Packet) {
 			if p, ok := p.(*packet.Publish); ok && !strings.HasPrefix(string(p.Topic), "marker/") && c.isLeak(m.rulesOf(c), p) {
 				t.Fatalf("leak: %s with %v has got %q under %v", c.id, c.filters, p.Payload, m.rulesOf(c))
@@ -605,7 +657,10 @@ func TestDeliveriesFollowTheAccessModel(t *testing.T) {
 	seeds, _ := strconv.Atoi(os.Getenv("LACEWING_TEST_SEEDS"))
 	for seed := range cmp.Or(seeds, 30) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			testkit.Bubble(t, func(t *testing.T) { runAccessModel(t, seed) })
+			testkit.Bubble(t, func(t *testing.T) { runAccessModel(t, seed, false) })
+		})
+		t.Run(fmt.Sprint("wide filters with seed ", seed), func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) { runAccessModel(t, seed, true) })
 		})
 	}
 }

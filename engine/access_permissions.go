@@ -40,12 +40,12 @@ func (u *sub) hasWildcard() bool { return topic.HasWildcard(u.bare()) }
 // describeSub returns u for permission.Listing.Grant. Session.subMu is held.
 func (x *subject) describeSub(u *sub) permission.Subscription {
 	isWhole := !x.mayHideTopics() || !u.hasWildcard() || x.isExempt(u)
-	return permission.Subscription{Name: u.name, Filter: u.bare(), QoS: u.QoS, Whole: isWhole, WasPartial: u.partial}
+	return permission.Subscription{Name: u.name, Filter: u.bare(), QoS: u.QoS, Parts: u.parts(), Whole: isWhole, WasPartial: u.partial}
 }
 
-// wholeGrant returns the grant of u if no rule applies to it.
+// wholeGrant returns the grant of u if no rule applies to it. A wide filter is still limited to its parts.
 func wholeGrant(l *permission.Listing, u *sub) permission.Grant {
-	g, _ := l.Grant(permission.Subscription{Name: u.name, Filter: u.bare(), QoS: u.QoS, Whole: true}, nil)
+	g, _ := l.Grant(permission.Subscription{Name: u.name, Filter: u.bare(), QoS: u.QoS, Parts: u.parts(), Whole: true}, nil)
 	return g
 }
 

@@ -29,8 +29,12 @@ func (x accessScope) Originals(name string) []string { return x.e.impliedFilters
 
 // principalOf returns c with the rules from its login, which may be nil.
 func (e *Engine) principalOf(c *ClientInfo, loginRules Authorizer) permission.Principal {
-	z := e.zoneRef(c.Zone)
-	return permission.Principal{Client: c, Rules: loginRules, Exempt: c.Superuser || z != nil && !z.load().EnableACL}
+	who := permission.Principal{Client: c, Rules: loginRules, Exempt: c.Superuser}
+	if ref := e.zoneRef(c.Zone); ref != nil {
+		z := ref.load()
+		who.Exempt, who.WideFilters = who.Exempt || !z.EnableACL, e.grantsWideFilters(z)
+	}
+	return who
 }
 
 // permitted is like Conn.allowed, but for a client that need not be connected. It does not cache decisions, and uses p

@@ -44,6 +44,7 @@ type Prediction struct {
 	Missing string  // what an unknown verdict depends on
 	Steps   []AccessStep
 
+	Parts    Parts         // of a subscription that is allowed as a wide filter
 	Withheld []Withholding // of an allowed subscription
 }
 
@@ -127,7 +128,7 @@ func (p *Predictor) Subscribe(sent string) Prediction {
 		if replay != nil {
 			requests = append(requests, permission.Request{Name: replayName(replay.prefix + bare), Action: ActionReplay})
 		}
-		return p.decideAll(slices.Values(requests))
+		return p.decideFilter(slices.Values(requests), false)
 	})
 	if out.Verdict == Deny {
 		return out
@@ -138,10 +139,53 @@ func (p *Predictor) Subscribe(sent string) Prediction {
 	if quota := e.reachedSubscriptionQuota(c.ClientID); quota != "" {
 		return refusedBy(out.Steps, "quota", quota)
 	}
-	if granted, _ := p.grant([]*sub{newSub(p.x.s, Subscription{Filter: bare})}); out.Verdict == Allow {
-		out.Withheld = granted.Withheld(bare, nil)
+	if u := (grantedSub{newSub(p.x.s, Subscription{Filter: bare}), out.Parts}); out.Verdict == Allow {
+		granted, _ := p.grant([]grantedSub{u})
+		out.Withheld = u.listWithheld(granted, nil)
 	}
 	return out
+}
+
+// A grantedSub is a subscription with the parts that a prediction has granted it.
+type grantedSub struct {
+	*sub
+	parts Parts
+}
+
+// listWithheld returns the first topics of u that after hides and before, which may be nil, does not.
+func (u grantedSub) listWithheld(after, before *permission.Permissions) (found []Withholding) {
+	if u.parts == "" {
+		return after.Withheld(u.bare(), before)
+	}
+	for part := range u.parts.All() {
+		if found = append(found, after.Withheld(part, before)...); len(found) >= permission.MaxWithholdings {
+			return found[:permission.MaxWithholdings]
+		}
+	}
+	return found
+}
+
+// decideFilter is decideAll for the requests of a subscription, whose filter may be granted in parts. isWide is as for Engine.grantParts.
+func (p *Predictor) decideFilter(requests iter.Seq[permission.Request], isWide bool) Prediction {
+	x, all := p.x, slices.Collect(requests)
+	out := p.decideAll(slices.Values(all))
+	if out.Verdict == Allow || !x.who.WideFilters {
+		return out
+	}
+	d, steps := p.trace(x.who, all[0])
+	if d.Verdict != Deny || slices.ContainsFunc(steps, func(s AccessStep) bool { return s.Err != nil && s.Verdict == Deny }) {
+		return out
+	}
+	parts := x.s.e.grantParts(&x.policy, x.who, all[0], p.answers(), isWide)
+	if parts == "" {
+		return out
+	}
+	if i := slices.IndexFunc(all, func(r permission.Request) bool { return r.Action == ActionReplay }); i >= 0 {
+		if replay := p.decide(all[i]); replay.Verdict != Allow {
+			return replay
+		}
+	}
+	return Prediction{Verdict: Allow, Steps: steps, Parts: parts}
 }
 
 func refusedBy(steps []AccessStep, by, why string) Prediction {
@@ -175,20 +219,24 @@ func (p *Predictor) Resume(name string) Prediction {
 	}
 	s.subMu.Unlock()
 
-	var allowed []*sub
+	var allowed []grantedSub
+	isCovered := false
 	for _, u := range subs {
 		out := Prediction{Verdict: Allow}
-		if !isExcused[u] && !p.x.isExempt(u) {
-			out = p.decideAll(u.requests)
+		if isExcused[u] {
+			out.Parts = u.parts()
+		} else if !p.x.isExempt(u) {
+			out = p.decideFilter(u.requests, u.isWide())
 		}
 		if out.Verdict == Allow {
-			allowed = append(allowed, u)
+			allowed = append(allowed, grantedSub{u, out.Parts})
+			isCovered = isCovered || topic.Match(u.bare(), name)
 		} else if out.Verdict == Ignore && topic.Match(u.bare(), name) {
 			return out
 		}
 	}
 	ofTopic := p.decideAll(s.e.topicRequests(name))
-	if !screenOf(allowed).covers(name) || p.missing != 0 && ofTopic.Verdict == Ignore {
+	if !isCovered || p.missing != 0 && ofTopic.Verdict == Ignore {
 		return ofTopic
 	}
 	switch granted, missing := p.grant(allowed); {
@@ -201,14 +249,15 @@ func (p *Predictor) Resume(name string) Prediction {
 }
 
 // grant returns the permissions that allowed subscriptions would get, and the answers that those still depend on.
-func (p *Predictor) grant(allowed []*sub) (granted *permission.Permissions, missing []permission.Question) {
+func (p *Predictor) grant(allowed []grantedSub) (granted *permission.Permissions, missing []permission.Question) {
 	x := p.x
 	listing := x.policy.List(x.who, p.answers())
 	granted = permission.New(listing)
 	for _, u := range allowed {
 		x.s.subMu.Lock()
-		described := x.describeSub(u)
+		described := x.describeSub(u.sub)
 		x.s.subMu.Unlock()
+		described.Parts = u.parts
 		g, needed := listing.Grant(described, p.answers())
 		granted, missing = granted.With(g), append(missing, needed...)
 	}

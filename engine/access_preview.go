@@ -68,14 +68,15 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 		s.subMu.Lock()
 		subs := s.activeSubs()
 		s.subMu.Unlock()
-		var allowed []*sub
+		var allowed, active []grantedSub
 		for _, u := range subs {
 			f := j.decideSub(u)
+			active = append(active, grantedSub{u, u.parts()})
 			if check(AccessLoss{Action: ActionSubscribe, Topic: u.name}, f); f.allowed {
-				allowed = append(allowed, u)
+				allowed = append(allowed, grantedSub{u, f.parts})
 			}
 		}
-		for u, parts := range x.listNewlyWithheld(allowed, &present, subs) {
+		for u, parts := range x.listNewlyWithheld(allowed, &present, active) {
 			loss := AccessLoss{Action: ActionSubscribe, Topic: u.name, Rule: parts[0].Rule}
 			for _, part := range parts {
 				loss.Withheld = append(loss.Withheld, part.Filter)
@@ -93,15 +94,15 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 }
 
 // listNewlyWithheld yields the allowed subscriptions of which x would lose topics that present gets through its active ones.
-func (x *subject) listNewlyWithheld(allowed []*sub, present *subject, active []*sub) iter.Seq2[*sub, []Withholding] {
+func (x *subject) listNewlyWithheld(allowed []grantedSub, present *subject, active []grantedSub) iter.Seq2[*sub, []Withholding] {
 	return func(yield func(*sub, []Withholding) bool) {
-		if !x.mayHideTopics() || !slices.ContainsFunc(allowed, (*sub).hasWildcard) {
+		if !x.mayHideTopics() || !slices.ContainsFunc(allowed, grantedSub.hasWildcard) {
 			return
 		}
 		after, _ := x.predictor().grant(allowed)
 		before, _ := present.predictor().grant(active)
 		for _, u := range allowed {
-			if parts := after.Withheld(u.bare(), before); len(parts) > 0 && !yield(u, parts) {
+			if lost := (grantedSub{u.sub, u.sub.parts()}).listWithheld(after, before); len(lost) > 0 && !yield(u.sub, lost) {
 				return
 			}
 		}

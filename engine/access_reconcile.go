@@ -37,7 +37,7 @@ func (s *Session) isOutdated(why causes) bool { return causes(s.outdated.Load())
 // A check is a series of calls of reconcile, between which the accessQueue fetches answers.
 type check struct {
 	since       int64            // the instant at which it began
-	isPoll      bool             // suspended subscriptions need answers from after that instant
+	isPoll      bool             // suspended and wide subscriptions need answers from after that instant
 	isInline    bool             // the connection's own packet has caused it, and sends the messages and applies the deny action itself
 	unreachable map[*source]bool // the sources that have failed
 }
@@ -48,7 +48,7 @@ type progress struct {
 	holds     bool // deliveries wait
 	resumes   bool // one of the questions may end a suspension
 	retries   bool // a source has failed, or the node cannot judge yet
-	polls     bool // only a source can say when a suspension ends
+	polls     bool // only a source can say when a suspension ends, or when a wide filter gains a part
 }
 
 func (p *progress) isSettled() bool { return len(p.questions) == 0 && !p.holds && !p.retries }
@@ -66,6 +66,7 @@ type subReview struct {
 	*sub
 	from, to            standing
 	assigned, isAllowed bool // as in sub
+	toParts             Parts
 }
 
 // A plan is the result of judging a session. Nothing has been changed yet.
@@ -103,21 +104,23 @@ func (x *subject) plan(why causes, k *check) *plan {
 	p.now, p.unreachable = k.since, k.unreachable
 	s.subMu.Lock()
 	for _, u := range s.subs.all() {
-		p.subs = append(p.subs, subReview{sub: u, from: u.standing(), to: u.standing(), assigned: u.assigned, isAllowed: u.wasAllowed})
+		p.subs = append(p.subs, subReview{sub: u, from: u.standing(), to: u.standing(), toParts: u.parts(), assigned: u.assigned, isAllowed: u.wasAllowed})
 	}
 	p.mayHaveUngranted = s.mayHaveUngranted()
 	s.subMu.Unlock()
 
 	for i := range p.subs {
 		u := &p.subs[i]
-		if p.newerThan = 0; k.isPoll && u.from == subSuspended {
+		if p.newerThan = 0; k.isPoll && (u.from == subSuspended || u.isWide()) {
 			p.newerThan = k.since
 		}
 		switch f := p.decideSub(u.sub); {
 		case u.from == subSuspended:
 			p.reviewSuspended(u, f)
 		case x.conn == nil: // only the next login has all facts, so an offline session loses nothing
-			u.isAllowed = f.allowed
+			if u.isAllowed = f.allowed; f.allowed && p.mayWidenOffline(f) {
+				u.toParts = u.toParts.Union(f.parts)
+			}
 		default:
 			p.reviewActive(u, f)
 		}
@@ -128,15 +131,24 @@ func (x *subject) plan(why causes, k *check) *plan {
 	return p
 }
 
+// mayWidenOffline reports whether an offline session may queue more of a wide filter because of f. A session that was restored lacks the
+// rules of its login, which may deny the rest of the filter. It gains only parts, and only from a change of the rules.
+func (p *plan) mayWidenOffline(f finding) bool {
+	return f.isKnown() && (p.isComplete || f.parts != "" && p.why.has(byRules))
+}
+
 // reviewSuspended ends the suspension of u if the rules allow it again.
 func (p *plan) reviewSuspended(u *subReview, f finding) {
 	isOffline := p.conn == nil
 	switch u.isAllowed = false; {
 	case isOffline && u.reader != nil: // a replay keeps its position, so it misses nothing until the login
 	case isOffline && f.allowed && f.isKnown(): // it may queue at once, because the login checks it again
-		u.to, u.isAllowed = subProvisional, true
+		if u.to, u.isAllowed = subProvisional, true; f.parts != "" || p.mayWidenOffline(f) {
+			u.toParts = f.parts
+		}
 	case f.allowed && f.isFinal():
-		u.to, u.isAllowed = subActive, true
+		u.to, u.toParts, u.isAllowed = subActive, f.parts, true
+		p.polls = p.polls || f.parts != "" && f.usesSource
 		p.refreshAt = earliest(p.refreshAt, f.refreshAt)
 		p.follow(f)
 	default:
@@ -155,6 +167,11 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 	// An operator has assigned it in spite of the rules. It follows them only when they change.
 	wasAllowed := u.isAllowed && !why.has(byNewLogin)
 	isExcused := u.assigned && !wasAllowed && !why.has(byRules|byClearedCache)
+
+	// Losing a part of the filter drops messages too, so it counts as a denial until it is certain.
+	if losesPart := u.toParts.Union(f.parts) != f.parts; f.allowed && losesPart && (isExcused || !f.isFinal() || e.lacksRules()) {
+		f.allowed = false
+	}
 	u.isAllowed = wasAllowed || f.allowed && f.isFinal()
 
 	// EMQ never asks about an existing subscription, so its defaults do that only after an explicit change. The sources may never
@@ -162,7 +179,10 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 	isUnproven := u.from == subProvisional || why.has(byNewLogin) && !e.followsOriginal() || why.has(byRules) && f.missing && u.matchesCopies()
 	isInDoubt := !f.allowed && !isExcused && (why.has(byRules) || !e.followsOriginal())
 	wantsNewAnswers := why.has(byClearedCache) || why.has(byExpiry|byNewLogin) && !e.followsOriginal()
-	mayAsk := isUnproven || isInDoubt || wantsNewAnswers
+	// No delivery of a topic outside the parts will start a refresh, so the sources of a wide filter are polled.
+	isPolled := f.allowed && f.usesSource && (f.parts != "" || u.isWide() && !f.isFinal())
+	p.polls = p.polls || isPolled
+	mayAsk := isUnproven || isInDoubt || wantsNewAnswers || isPolled
 	if mayAsk {
 		p.follow(f)
 	}
@@ -173,6 +193,9 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 		isUnconfirmed := f.question != nil || f.missing && !isExcused
 		if p.holds = p.holds || isUnproven && isUnconfirmed; !isUnconfirmed {
 			u.to = subActive
+		}
+		if f.allowed && !f.missing {
+			u.toParts = f.parts
 		}
 	case e.lacksRules():
 		// The chain may deny everything as a precaution, which is no reason to drop messages.
@@ -276,6 +299,7 @@ func (p *plan) applyConnected(b *Batch, c *change) {
 	s := p.s
 	var allowed []*sub
 	for _, u := range p.subs {
+		s.setParts(b, u.sub, u.toParts)
 		switch u.wasAllowed = u.isAllowed; {
 		case u.to == u.from:
 		case u.to == subSuspended:
@@ -319,7 +343,7 @@ func (p *plan) remainingCauses(c change) causes {
 // in the rules that is corrected before the client returns costs it nothing. Session.subMu is held.
 func (p *plan) applyOffline(b *Batch) {
 	s, old := p.s, p.s.permissions.Load()
-	revives := slices.ContainsFunc(p.subs, func(u subReview) bool { return u.to != u.from })
+	revives := slices.ContainsFunc(p.subs, func(u subReview) bool { return u.to != u.from || u.toParts != u.parts() })
 	losesGrant := slices.ContainsFunc(p.subs, func(u subReview) bool { return u.to == subProvisional && !u.isAllowed })
 	if !revives && (old.Listing() == nil || losesGrant) {
 		return
@@ -337,6 +361,7 @@ func (p *plan) applyOffline(b *Batch) {
 		if !u.isAllowed && u.to != subProvisional {
 			continue
 		}
+		s.setParts(b, u.sub, u.toParts)
 		g, missing := listing.Grant(p.describeSub(u.sub), p.answers)
 		if len(missing) > 0 || !u.isAllowed {
 			g = wholeGrant(listing, u.sub)

@@ -19,10 +19,15 @@ func (u *sub) request() permission.Request {
 	return permission.Request{Name: u.bare(), Action: ActionSubscribe, Options: permission.OptionsOf(u.QoS, false)}
 }
 
+// replayRequest returns the second of u.requests, if u is a replay subscription.
+func (u *sub) replayRequest() permission.Request {
+	return permission.Request{Name: replayName(u.Filter), Action: ActionReplay}
+}
+
 // requests yields what the access rules must allow for u.
 func (u *sub) requests(yield func(permission.Request) bool) {
 	r := u.request()
-	if !yield(r) || u.reader != nil && !yield(permission.Request{Name: replayName(u.Filter), Action: ActionReplay}) {
+	if !yield(r) || u.reader != nil && !yield(u.replayRequest()) {
 		return
 	}
 	for _, r.Name = range u.s.e.impliedFilters(u.bare()) {

@@ -79,7 +79,7 @@ type subject struct {
 func (c *Conn) subject() *subject {
 	x := &subject{s: c.session, conn: c, isComplete: true, policy: c.l.e.policy(), answers: lastAnswers{&c.acl}}
 	c.describeTo(&x.info)
-	x.who = permission.Principal{Client: &x.info, Rules: c.loginRules(), Exempt: c.bypassesRules()}
+	x.who = permission.Principal{Client: &x.info, Rules: c.loginRules(), Exempt: c.bypassesRules(), WideFilters: c.l.e.grantsWideFilters(c.zone.load())}
 	return x
 }
 
@@ -140,6 +140,7 @@ type judge struct {
 type finding struct {
 	allowed    bool               // with the last answers; a source that has none is skipped
 	denied     permission.Request // unless allowed
+	parts      Parts              // if only those of a wide filter are allowed
 	usesSource bool
 	missing    bool       // a source has no answer
 	skipped    bool       // a source has no answer, and fails open
@@ -173,7 +174,17 @@ func (j *judge) decideSub(u *sub) finding {
 	if j.isExempt(u) {
 		return finding{allowed: true}
 	}
-	return j.decide(u.requests)
+	if f := j.decide(u.requests); f.allowed || f.denied != u.request() {
+		return f
+	}
+	if parts := j.s.e.grantParts(&j.policy, j.who, u.request(), j.answers, u.isWide()); parts != "" {
+		if u.reader != nil && j.policy.Decide(j.who, u.replayRequest(), j, nil).Verdict != Allow {
+			j.found.denied = u.replayRequest()
+		} else {
+			j.found.allowed, j.found.parts = true, parts
+		}
+	}
+	return j.found
 }
 
 // decideTopic returns the finding for the topic of a message that no subscription grants.

@@ -81,7 +81,7 @@ func (r *router) setSuspended(u *sub, on bool) {
 	default:
 		u.node.mu.Lock()
 		u.suspended.Store(on)
-		u.node.subs()[u.pos].suspended = on
+		u.node.memberOf(u).suspended = on
 		u.node.mu.Unlock()
 	}
 	r.generation.Add(1)

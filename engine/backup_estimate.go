@@ -83,7 +83,8 @@ func (n *RestoreEstimate) Add(x *BackupItem) {
 		}
 		n.fixed.add(journalSession+size, memorySession+size)
 		for _, u := range x.Session.Subscriptions {
-			n.fixed.add(journalSubscription+int64(len(u.Filter)), memorySubscription+int64(len(u.Filter)))
+			size := int64(len(u.Filter) + len(u.Parts))
+			n.fixed.add(journalSubscription+size, memorySubscription+size)
 		}
 	case BackupResume, BackupOutbox:
 		n.inOutbox = x.Kind == BackupOutbox

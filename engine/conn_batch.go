@@ -64,6 +64,7 @@ type Batch struct {
 	one         [1]*shareGroup // scratch: the group of that subscription
 	feed        *retainedFeed  // source of the retained message being delivered, if any
 	nodes       []*filterNode  // scratch for matching
+	wideMatches members        // likewise
 	seen        map[*Session]int32
 	mostSeen    int    // largest size that seen has reached
 	name        []byte // scratch: a topic name

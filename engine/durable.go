@@ -224,7 +224,7 @@ func (s *Session) putSub(b *Batch, u, old *sub) {
 		}
 		size := u.stored()
 		if old != nil {
-			size = 0
+			size -= old.stored()
 		}
 		d.subs += size
 		b.e.durable.live.Add(size)
@@ -234,12 +234,12 @@ func (s *Session) putSub(b *Batch, u, old *sub) {
 // repeats reports whether u replaces old without changing its stored form. The session's mu is held.
 func (u *sub) repeats(old *sub) bool {
 	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil && !old.needsCheck() &&
-		old.storesAssigned == u.storesAssigned
+		old.storesAssigned == u.storesAssigned && old.parts() == u.parts()
 }
 
 // record returns the stored form of u. The session's mu is held.
 func (u *sub) record() *StoredSubscription {
-	x := &StoredSubscription{Subscription: u.Subscription, Assigned: u.storesAssigned}
+	x := &StoredSubscription{Subscription: u.Subscription, Assigned: u.storesAssigned, Parts: u.parts()}
 	if f := u.feed; f != nil {
 		x.Owed, x.Given = f.owed, f.given
 	} else if u.reader != nil {
@@ -254,7 +254,7 @@ func (u *sub) record() *StoredSubscription {
 }
 
 // stored returns the approximate size of u in the store, in bytes.
-func (u *sub) stored() int64 { return int64(sizeSubscription + len(u.name)) }
+func (u *sub) stored() int64 { return int64(sizeSubscription + len(u.name) + len(u.parts())) }
 
 // number assigns the next sequence number of s. It skips numbers whose packet identifier is in use in the window. s.mu
 // is held.

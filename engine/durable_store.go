@@ -179,6 +179,9 @@ type StoredSubscription struct {
 	Given string // they have been delivered up to this topic, in name order; "" for none. A replay subscription has its position here.
 	// Assigned means that it was made by Engine.Subscribe. If a Store loses this field, the client's next login checks the subscription.
 	Assigned bool
+	// Parts limit a wide filter. If a Store loses this field, the session queues all topics of the filter until the client's next
+	// login, which withholds those that are not allowed.
+	Parts Parts
 }
 
 // StoredArrival is the state of a session's move to this node. design/MOVE.md describes the protocol. Marked, Done and Later

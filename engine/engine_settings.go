@@ -156,9 +156,12 @@ type Zone struct {
 	// Newcomers are the anonymous clients that the zone admits in any case, until [Engine.SetHasLogins] ends that.
 	Newcomers Newcomers
 
-	EnableACL     bool
-	EnableBan     bool
-	ACLDenyAction DenyAction // empty means Settings.ACLDenyAction
+	EnableACL bool
+	// ACLWideFilters grants a filter that the access rules deny as a whole, if allow rules overlap it. The subscription gets only the
+	// topics that they allow. It has no effect with Settings.ACLWholeFilters.
+	ACLWideFilters bool
+	EnableBan      bool
+	ACLDenyAction  DenyAction // empty means Settings.ACLDenyAction
 	// DenyActionCoversSubscribe applies the deny action to a denied SUBSCRIBE too, as EMQX 4 and 5 do.
 	DenyActionCoversSubscribe bool
 	// SkipAuthenticators makes every client of the zone's listeners anonymous, unless it uses an AuthMethod or a certificate login.

@@ -43,3 +43,28 @@ func IsRefreshing(e *Engine) bool {
 	}
 	return false
 }
+
+// A Fleet has clients whose output is discarded.
+type Fleet struct {
+	Engine *Engine
+	w      *world
+	batch  *Batch
+}
+
+// NewFleet returns a Fleet without clients, on an engine that retains messages.
+func NewFleet(b *testing.B) *Fleet {
+	w := newWorld(b)
+	if err := w.e.EnableRetainer(RetainerOptions{}); err != nil {
+		b.Fatal(err)
+	}
+	return &Fleet{w.e, w, w.e.NewBatch()}
+}
+
+// Connect connects a client, and returns a function that handles one read of it.
+func (f *Fleet) Connect(id string, list ...packet.Packet) (feed func([]byte)) {
+	c := f.w.bare(f.batch, id, list...)
+	return func(in []byte) {
+		c.Feed(f.batch, in)
+		f.batch.Flush()
+	}
+}

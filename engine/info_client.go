@@ -73,11 +73,12 @@ const queueGroup = "$queue/"
 type SubscriptionInfo struct {
 	ClientID string
 	Subscription
-	Suspended bool // the access rules deny it, so it delivers nothing
+	Suspended bool  // the access rules deny it, so it delivers nothing
+	Parts     Parts // of a wide filter
 }
 
 func (u *sub) info() SubscriptionInfo {
-	return SubscriptionInfo{u.s.clientID, u.Subscription, u.isSuspended()}
+	return SubscriptionInfo{u.s.clientID, u.Subscription, u.isSuspended(), u.parts()}
 }
 
 // RouteInfo is a route: a topic filter to which a client of this node has subscribed.

@@ -171,6 +171,9 @@ func (r *router) subscribers(filter string) int {
 	node.mu.Lock()
 	defer node.mu.Unlock()
 	n := len(node.subs()) - int(node.far+node.hidden)
+	if node.wide != nil {
+		n += len(node.wide.all)
+	}
 	for _, g := range node.groups.all() {
 		n += len(g.members)
 	}

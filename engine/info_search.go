@@ -134,6 +134,9 @@ func (e *Engine) subscribersNear(name string) (rows []SubscriptionInfo, ok bool)
 			return nil, false
 		}
 		all := node.appendMembers(nil)
+		if node.wide != nil {
+			all = append(all, node.wide.all...)
+		}
 		node.mu.Unlock()
 		for _, m := range all {
 			// The router also has the subscriptions of sessions that have ended or moved.
@@ -145,7 +148,7 @@ func (e *Engine) subscribersNear(name string) (rows []SubscriptionInfo, ok bool)
 	return rows, true
 }
 
-// appendMembers appends the subscribers of n, without the members of share groups that have moved. n.mu is held.
+// appendMembers appends the subscribers of n, without n.wide and the members of share groups that have moved. n.mu is held.
 func (n *filterNode) appendMembers(to members) members {
 	to = append(to, n.subs()...)
 	for _, g := range n.groups.all() {
@@ -231,7 +234,7 @@ func (e *Engine) EachReceiver(name string) iter.Seq[SubscriptionInfo] {
 		var all members
 		for _, node := range e.router.trie.Match([]byte(name), nil) {
 			node.mu.Lock() // held no longer than in router.match
-			all = node.appendMembers(all[:0])
+			all = node.wide.appendMatches(node.appendMembers(all[:0]), []byte(name))
 			node.mu.Unlock()
 			for i := range all {
 				if all[i].s.kind.has(isClient) && !all[i].suspended && !yield(all[i].u.info()) {

@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
 // A node cannot reject a message from a peer, because its publisher has been acknowledged. It therefore tells its peers which of its
@@ -33,6 +34,28 @@ type refusals struct {
 type peerRefusals struct {
 	mu     sync.RWMutex // a leaf
 	routes map[string]refusal
+	// filters has the unshared routes that refuse. This node's router lacks those that are parts of a wide filter.
+	filters topic.Trie[refusedFilter, *refusedFilter]
+}
+
+type refusedFilter string
+
+// Key returns the filter.
+func (f *refusedFilter) Key() string { return string(*f) }
+
+// set changes the answer of a route. p.mu is held.
+func (p *peerRefusals) set(route string, r refusal) {
+	if p.routes[route] = r; r == accepting {
+		delete(p.routes, route)
+	}
+	if _, _, shared, ok := topic.ParseShare(route); shared || !ok {
+		return
+	}
+	if r == refusing {
+		p.filters.GetOrInsert(route, func() *refusedFilter { return new(refusedFilter(route)) })
+	} else {
+		p.filters.Delete(route)
+	}
 }
 
 // announced is what one side of a link has told the other.
@@ -174,7 +197,13 @@ func refusingRoutes(answers map[*Session]refusal) map[string]refusal {
 			if u.node == nil || u.QoS == 0 || !crosses(u.Filter) {
 				continue
 			}
-			if answer == refusing && (u.group == nil || u.group.strategy.Load().keepsOrder()) { // no other member could take its messages
+			if u.group == nil && u.isWide() { // refusing its whole route would stop the messages of the entire fleet
+				for part := range u.parts().All() {
+					if answer == refusing {
+						routes[part], seen[part] = refusing, true
+					}
+				}
+			} else if answer == refusing && (u.group == nil || u.group.strategy.Load().keepsOrder()) { // no other member could take its messages
 				routes[name], seen[name] = refusing, true
 			} else if !seen[name] {
 				if seen[name] = true; u.leastRefusal(answers) != accepting {
@@ -194,6 +223,8 @@ func (u *sub) leastRefusal(answers map[*Session]refusal) refusal {
 	list, least := u.node.subs(), refusing
 	if u.group != nil {
 		list = u.group.members
+	} else if u.node.wide != nil {
+		return accepting
 	}
 	for _, x := range list {
 		if x.far || !x.crosses || x.suspended {
@@ -241,11 +272,7 @@ func (c *Conn) handleRefusal(name string) bool {
 	}
 	route, answer, ok := linkproto.ParseRefusal(name)
 	if ok {
-		c.session.changeRefusals(func(routes map[string]refusal) {
-			if routes[route] = min(refusal(answer), refusing); answer == byte(accepting) {
-				delete(routes, route)
-			}
-		})
+		c.session.changeRefusals(func(p *peerRefusals) { p.set(route, min(refusal(answer), refusing)) })
 	}
 	return ok
 }
@@ -262,7 +289,7 @@ func (l *links) updateRoom() {
 }
 
 // changeRefusals changes the refusing routes of the link session s.
-func (s *Session) changeRefusals(change func(map[string]refusal)) {
+func (s *Session) changeRefusals(change func(*peerRefusals)) {
 	p := &s.link.refusals
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -270,13 +297,17 @@ func (s *Session) changeRefusals(change func(map[string]refusal)) {
 		p.routes = map[string]refusal{}
 	}
 	before := min(len(p.routes), 1)
-	change(p.routes)
+	change(p)
 	s.e.links.refusals.peers.Add(int32(min(len(p.routes), 1) - before))
 }
 
 // forgetRefusals is for a link that has a new connection, on which the peer announces everything again, or that has ended.
 func (s *Session) forgetRefusals() {
-	s.changeRefusals(func(routes map[string]refusal) { clear(routes) })
+	s.changeRefusals(func(p *peerRefusals) {
+		for route := range p.routes {
+			p.set(route, accepting)
+		}
+	})
 }
 
 // mayRefuse reports whether any link may refuse messages, for itself or for its peer.
@@ -304,6 +335,9 @@ func (s *Session) refusalOfPeer(b *Batch, topic, group string) refusal {
 	p.mu.RUnlock()
 	if group != "" || none {
 		return worst
+	}
+	if len(p.filters.Match([]byte(topic), nil)) > 0 {
+		return refusing
 	}
 	nodes := b.e.router.trie.Match([]byte(topic), nil)
 	p.mu.RLock()

@@ -54,6 +54,7 @@ func (s *Session) startFeed(u *sub, owed bool) {
 func (s *Session) resumeFeed(u *sub, x *StoredSubscription) {
 	x, state := x.cutStanding()
 	u.suspended.Store(state == subSuspended)
+	u.storeParts(NewParts(x.Parts.List())) // the router relies on distinct parts
 	u.provisional, u.assigned, u.storesAssigned = state == subProvisional, x.Assigned, x.Assigned
 	if at := storedPosition(x); at != nil {
 		s.startReader(u, at)
@@ -104,7 +105,8 @@ func (s *Session) feedAhead(b *Batch, m *Message, isForwarded bool) {
 	fed := false
 	for _, node := range b.e.router.trie.Match([]byte(m.Topic), nil) {
 		for _, name := range [...]string{node.filter, topic.LocalPrefix + node.filter} {
-			if u := s.subs.get(name); u != nil && u.feed != nil && u.feed.lacks(m.Topic) && !topic.Hidden(node.filter, m.Topic) && !s.skips(u.feed, m.Topic) {
+			if u := s.subs.get(name); u != nil && u.feed != nil && u.feed.lacks(m.Topic) && !topic.Hidden(node.filter, m.Topic) && !s.skips(u.feed, m.Topic) &&
+				!u.parts().Excludes(m.Topic) {
 				if !isLiveCopy {
 					b.e.deliverRetained(b, s, u, r, nil, asForwarded)
 				}
@@ -179,9 +181,16 @@ func (r *retainer) mayHave(filter string) bool {
 // owes reports whether the feed of u must be persisted. That is so if a matching retained message would be delivered
 // with QoS 1 or 2, or if there are too many matches to check.
 func (r *retainer) owes(u *sub, z *Zone) bool {
-	filter, _ := topic.CutLocal(u.Filter)
-	found, cur := r.table.Match(filter, topic.Cursor{}, owesScanLimit, nil)
+	found, cur := r.match(u, topic.Cursor{}, owesScanLimit, nil)
 	return !cur.Done() || slices.ContainsFunc(found, func(r *retained.Entry) bool { return u.qosOf(r, z) > 0 })
+}
+
+// match looks up the retained messages of u. A wide filter searches only its parts, so a device on # does not visit those of the fleet.
+func (r *retainer) match(u *sub, from topic.Cursor, limit int, dst []*retained.Entry) ([]*retained.Entry, topic.Cursor) {
+	if parts := u.parts(); parts != "" {
+		return r.table.MatchAny(parts.List(), from, limit, dst)
+	}
+	return r.table.Match(u.bare(), from, limit, dst)
 }
 
 // qosOf returns the QoS with which r is delivered to u.
@@ -238,10 +247,10 @@ func (s *Session) lookUpChunk(f *retainedFeed) {
 		f.done = true
 		return
 	}
-	filter, _ := topic.CutLocal(f.u.Filter)
+	u, filter := f.u, f.u.bare()
 	chunk, cursor, upTo := f.chunk[:0], f.cursor, f.upTo
 	s.mu.Unlock()
-	chunk, cursor = r.table.Match(filter, cursor, feedChunk, chunk)
+	chunk, cursor = r.match(u, cursor, feedChunk, chunk)
 	if len(chunk) > 0 {
 		upTo = chunk[len(chunk)-1].Msg.Topic
 	}
@@ -329,7 +338,7 @@ func (e *Engine) deliverRetained(b *Batch, s *Session, u *sub, r *retained.Entry
 
 // acceptRetained is the last step of deliverRetained. s.mu is held.
 func (s *Session) acceptRetained(b *Batch, u *sub, r *retained.Entry, f *retainedFeed, asForwarded bool) {
-	if r.IsExpired(b.now) || (u.NoLocal && r.Msg.From == s.clientID) {
+	if r.IsExpired(b.now) || (u.NoLocal && r.Msg.From == s.clientID) || u.parts().Excludes(r.Msg.Topic) {
 		return
 	}
 	k, z := &b.fed, s.policy()
@@ -380,7 +389,7 @@ func (s *Session) receiverOf(name, from string, isEligible func(*sub) bool) (to 
 	var options delivery
 	for _, node := range s.e.router.trie.Match([]byte(name), nil) {
 		u := s.subs.get(node.filter)
-		if u == nil || u.isSuspended() || !isEligible(u) || topic.Hidden(node.filter, name) {
+		if u == nil || u.isSuspended() || !isEligible(u) || topic.Hidden(node.filter, name) || u.parts().Excludes(name) {
 			continue
 		}
 		if isEcho := from == s.clientID && (u.NoLocal || s.policy().IgnoreLoopDeliver); !isEcho {

@@ -20,9 +20,12 @@ type sub struct {
 	reader *reader       // set for a replay subscription, which is not in the router
 	ids    *[]uint32     // the subscription identifier in the form that deliveries use, or nil
 
+	// granted has the parts of a wide filter, or is nil; see access_wide.go. Changed with Session.subMu held.
+	granted atomic.Pointer[Parts]
+
 	node  *filterNode
 	group *shareGroup // nil for an ordinary subscription
-	pos   int32       // index in node.subs() or group.members; guarded by node.mu
+	pos   int32       // index in node.subs(), node.wide.all or group.members; guarded by node.mu
 	// weight is the number of group members that another node's subscription stands for; 0 means one. Guarded by
 	// node.mu.
 	weight int32
@@ -120,6 +123,7 @@ type filterNode struct {
 	mu     sync.Mutex
 	many   *members    // the subscribers, if they do not fit in only
 	groups *groupTable // nil if there are no share groups
+	wide   *wideSubs   // the subscribers whose filter is granted in parts, or nil
 	only   [1]member   // the single subscriber; empty if there are none or many is set
 	// alone caches that no wildcard filter matches the topic that equals this filter. It holds the trie's Generation at
 	// the time of that check.
@@ -134,7 +138,7 @@ type filterNode struct {
 	required routesync.Mark // see sub.required
 }
 
-// subs returns the unshared subscriptions. n.mu is held.
+// subs returns the unshared subscriptions that are not wide. n.mu is held.
 func (n *filterNode) subs() members {
 	switch {
 	case n.many != nil:
@@ -206,6 +210,7 @@ func (r *router) insert(n, old *sub) {
 	node, _ := r.trie.GetOrInsert(filter, func() *filterNode { return &filterNode{filter: filter} })
 	n.node = node
 	node.mu.Lock()
+	audience := node.audience()
 	if n.Share != "" {
 		n.group = node.groupOf(n.Share)
 		if len(n.group.members) == 0 {
@@ -215,9 +220,7 @@ func (r *router) insert(n, old *sub) {
 		n.group.changes.Add(1)
 		n.group.members.put(n, old)
 	} else {
-		l := node.subs()
-		l.put(n, old)
-		node.setSubs(l)
+		node.attach(n, old)
 	}
 	if old != nil {
 		if g := n.group; g != nil && g.sticky == old {
@@ -235,6 +238,7 @@ func (r *router) insert(n, old *sub) {
 	} else {
 		r.count(n, local, 1)
 	}
+	r.links.pace.noteSubscribers(node.filter, audience, node.audience())
 	node.mu.Unlock()
 	r.generation.Add(1)
 }
@@ -249,10 +253,9 @@ func (r *router) remove(o *sub) {
 	defer r.mu.Unlock()
 	node := o.node
 	node.mu.Lock()
+	audience := node.audience()
 	if g := o.group; g == nil {
-		l := node.subs()
-		l.removeAt(int(o.pos))
-		node.setSubs(l)
+		node.detach(o)
 	} else {
 		g.members.removeAt(int(o.pos))
 		g.changes.Add(1)
@@ -266,6 +269,7 @@ func (r *router) remove(o *sub) {
 		}
 	}
 	r.count(o, local, -1)
+	r.links.pace.noteSubscribers(node.filter, audience, node.audience())
 	empty := node.foreign() && node.far == 0
 	node.mu.Unlock()
 	if empty {
@@ -311,8 +315,6 @@ func (r *router) count(u *sub, local bool, d int32) {
 		}
 		if u.group != nil {
 			r.countMember(u, d)
-		} else {
-			r.links.pace.noteSubscribers(node.filter, *here-d, *here)
 		}
 	}
 	if after := node.foreign() && node.far > 0; after && !before {
@@ -382,6 +384,10 @@ func (r *router) match(b *Batch, en *topicEntry, limit int) {
 	for n, node := range nodes {
 		node.mu.Lock()
 		subs := node.subs()
+		if node.wide != nil {
+			b.wideMatches = node.wide.appendMatches(append(b.wideMatches[:0], subs...), b.name)
+			subs = b.wideMatches
+		}
 		if len(subs) > limit {
 			node.mu.Unlock()
 			en.matched = false
@@ -401,6 +407,9 @@ func (r *router) match(b *Batch, en *topicEntry, limit int) {
 			}
 		}
 		en.groups = append(en.groups, node.groups.all()...)
+		if node.wide != nil {
+			clear(subs)
+		}
 		node.mu.Unlock()
 	}
 	if several {

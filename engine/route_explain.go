@@ -99,6 +99,9 @@ func (e *Engine) Foresee(m *Message, size int, crossed bool, to, peer string) (r
 			r.Fate, r.QoS, r.Waiting = fate, qos, waiting
 		}
 	}
+	if s := e.sessionOf(to); s != nil && r.Fate == FateNone && s.excludes(m.Topic) {
+		r.Fate = FateWithheld
+	}
 	for _, l := range en.links {
 		r.Nodes = append(r.Nodes, NodeReach{strings.TrimPrefix(l.s.clientID, LinkPrefix), l.s.conn.Load() != nil})
 	}

@@ -187,7 +187,7 @@ func (s *Session) isOffered(k *fanout, sl *slot) bool {
 // considerOffer reports whether s meets the terms of a share group. It stores a temporary session that will have to queue the
 // message; see share_temporary.go. s.mu is held.
 func (s *Session) considerOffer(b *Batch, o offer, sl *slot, z *Zone) bool {
-	if s.hides(sl.Msg.Topic) || s.declines(o, sl, z) {
+	if o.to.hides(sl.Msg.Topic) || s.declines(o, sl, z) {
 		return false
 	}
 	if s.persisted.Load() == nil && sl.QoS > 0 && o.to.group.persistentAnywhere && !s.hasRoom(z) {

@@ -79,7 +79,7 @@ func (s *Session) contentChecks() (checks []permission.Request) {
 	defer s.subMu.Unlock()
 	for _, u := range s.subs.all() {
 		if u.reader != nil {
-			checks = append(checks, permission.Request{Name: replayName(u.Filter), Action: ActionReplay})
+			checks = append(checks, u.replayRequest())
 		}
 	}
 	return checks
@@ -107,7 +107,7 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 		allow, q := b.e.permitted(&r.client, &c.acl, k, b.now)
 		switch {
 		case q == nil:
-			r.allowed[k] = allow
+			r.allowed[k] = allow || c.grantsPartsOf(&r.client, k)
 			forgetVerdicts(&c.acl)
 		case q.failed:
 			b.countUnknown(q, "client refused")
@@ -120,6 +120,14 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 	}
 	finishPacket(&c.acl)
 	return c.findSession(b, hs)
+}
+
+// grantsPartsOf reports whether the denied request k is for a wide filter of the client. The check that follows every login replaces the
+// parts of the other user.
+func (c *Conn) grantsPartsOf(client *ClientInfo, k permission.Request) bool {
+	e := c.l.e
+	policy := e.policy()
+	return k.Action == ActionSubscribe && e.grantParts(&policy, e.principalOf(client, loginRulesOf(&c.acl)), k, lastAnswers{&c.acl}, false) != ""
 }
 
 // allows reports whether the completed recheck has allowed u.

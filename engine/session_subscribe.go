@@ -15,7 +15,7 @@ import (
 // subTable holds the subscriptions of a session by name. It is a sorted slice up to fewSubs entries, and then a tree.
 type subTable struct {
 	len   atomic.Int32 // may be read without Session.subMu
-	bytes atomic.Int32 // of their names, in units of subNameUnit
+	bytes atomic.Int32 // of their names and parts, in units of subNameUnit
 	list  []*sub
 	tree  *subTree
 }
@@ -28,9 +28,19 @@ const fewSubs = 64
 // subNameUnit lets 32 bits count the names of a session's subscriptions.
 const subNameUnit = 16
 
-// countName accounts for a name that has been added or removed, if the length is no longer before.
-func (t *subTable) countName(name string, before int32) {
-	t.bytes.Add((t.len.Load() - before) * int32((len(name)+subNameUnit-1)/subNameUnit))
+// partMemory is the approximate number of bytes that the router needs for a part of a wide filter.
+const partMemory = 256
+
+// count accounts for the subscription u, which may be nil, after it was added (d = 1) or before it is removed (d = -1).
+func (t *subTable) count(u *sub, d int32) {
+	if u == nil {
+		return
+	}
+	size := len(u.name)
+	for filter := range u.parts().All() {
+		size += len(filter) + partMemory
+	}
+	t.bytes.Add(d * int32((size+subNameUnit-1)/subNameUnit))
 }
 
 // nameBytes returns about the size of all names.
@@ -53,7 +63,8 @@ func (t *subTable) get(name string) *sub {
 }
 
 func (t *subTable) put(u *sub) {
-	defer t.countName(u.name, t.len.Load())
+	t.count(t.get(u.name), -1)
+	t.count(u, 1)
 	if t.tree == nil && len(t.list) >= fewSubs {
 		t.tree = &subTree{new(ordered.Tree[string, *sub])}
 		for _, o := range t.list {
@@ -78,7 +89,7 @@ func (t *subTable) put(u *sub) {
 }
 
 func (t *subTable) remove(name string) {
-	defer t.countName(name, t.len.Load())
+	t.count(t.get(name), -1)
 	if t.tree != nil {
 		t.tree.Delete(name)
 		t.len.Store(int32(t.tree.Len()))
@@ -293,23 +304,27 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 	}
 	bare, _ := topic.CutLocal(x.Filter)
 	revision := b.e.revocation.revision.Load()
+	name := func() string {
+		if replay != nil {
+			return replay.prefix + x.Name()
+		}
+		return x.Name()
+	}
 	refuse := func(denied string) packet.ReasonCode {
-		if name := x.Name(); b.unknown == nil {
-			if replay != nil {
-				name = replay.prefix + name
-			}
-			c.recheckRefused(b, name)
+		if b.unknown == nil {
+			c.recheckRefused(b, name())
 		}
 		return c.refuseFilter(b, denied, f.QoS)
 	}
-	if !c.allowed(b, ActionSubscribe, bare, permission.OptionsOf(f.QoS, false)) {
+	parts, ok := c.allowedFilter(b, name, bare, f.QoS)
+	if !ok {
 		if replay != nil && b.unknown == nil {
 			at.reason = "the access rules deny the filter"
 		}
 		return refuse(bare)
 	}
-	for _, implied := range b.e.impliedFilters(bare) {
-		if !c.allowed(b, ActionSubscribe, implied, permission.OptionsOf(f.QoS, false)) {
+	for _, implied := range b.e.impliedFilters(bare) { // a part is granted only together with its originals
+		if parts == "" && !c.allowed(b, ActionSubscribe, implied, permission.OptionsOf(f.QoS, false)) {
 			return refuse(implied)
 		}
 	}
@@ -336,6 +351,11 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 			return packet.NotAuthorized
 		}
 		at.hooks, at.next, at.sub = hooks, next, x
+		if changed, _ := topic.CutLocal(x.Filter); parts != "" && changed != bare {
+			if parts, ok = c.allowedFilter(b, name, changed, f.QoS); !ok {
+				return refuse(changed)
+			}
+		}
 	}
 	if replay != nil {
 		var code packet.ReasonCode
@@ -346,8 +366,13 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		at.awaitsCuts = true
 		return packet.Success
 	}
-	if _, code := b.e.addSubOf(b, c, newSub(c.session, x), at.replay); code.Failed() {
+	u := newSub(c.session, x)
+	u.storeParts(parts)
+	if _, code := b.e.addSubOf(b, c, u, at.replay); code.Failed() {
 		return code
+	}
+	if parts != "" && b.e.hasSources() {
+		c.session.scheduleCheck(laneRefresh) // it starts the polls
 	}
 	if b.e.revocation.revision.Load() != revision { // RecheckSubscriptions may have missed the new subscription
 		c.session.markOutdated(byRules)
@@ -427,6 +452,9 @@ func (e *Engine) addSubOf(b *Batch, c *Conn, u *sub, replay *replayRequest) (exi
 		s.setDetour(detourFeed, true)
 		s.mu.Unlock()
 	}
+	if existed && old.parts() != u.parts() {
+		s.subState.set(subsCoverQueue, false)
+	}
 	s.addGrant(u)
 	e.router.insert(u, old) // [MQTT-3.8.4-4]
 	s.subs.put(u)
@@ -494,8 +522,9 @@ func newSub(s *Session, x Subscription) *sub {
 	return u
 }
 
-// insertSub adds a subscription that replaces no other to all tables. The session's subMu is held.
+// insertSub adds a stored subscription that replaces no other to all tables. The session's subMu is held.
 func (e *Engine) insertSub(u *sub) {
+	u.s.restoreGrant(u)
 	e.router.insert(u, nil)
 	u.s.subs.put(u)
 	u.s.noteStanding(u)

@@ -253,7 +253,7 @@ func (f *memberFilter) admits(m *sub) bool {
 	case f.localOnly && m.counter() == nil, f.noStubs && m.moved:
 	case f.persistent && !m.isPersistent(), f.noVolatileNodes && m.s.kind == kindLink && !m.persistent, f.size > m.sizeLimit():
 		f.narrowed = true
-	case f.topic != "" && m.s.hides(f.topic):
+	case f.topic != "" && m.hides(f.topic):
 		f.narrowed, f.declined = true, true
 	default:
 		return !slices.Contains(f.not, m.s)

@@ -62,7 +62,7 @@ func (b *Batch) passOrWithhold(k *fanout, g *shareGroup, not []*Session, marked 
 func (g *shareGroup) findDecliner(name string) *Session {
 	g.node.mu.Lock()
 	defer g.node.mu.Unlock()
-	if i := slices.IndexFunc(g.members, func(m member) bool { return m.suspended || m.s.hides(name) }); i >= 0 {
+	if i := slices.IndexFunc(g.members, func(m member) bool { return m.suspended || m.u.hides(name) }); i >= 0 {
 		return g.members[i].s
 	}
 	return nil

@@ -105,7 +105,7 @@ func (o *keyOwners) of(m *Message, f *memberFilter) (owner *sub, rank memberRank
 // admitsFor is admits, or for a nil filter, reports whether u may receive m.
 func (f *memberFilter) admitsFor(u *sub, m *Message) bool {
 	if f == nil {
-		return !u.isSuspended() && !u.s.hides(m.Topic)
+		return !u.isSuspended() && !u.hides(m.Topic)
 	}
 	return f.admits(u)
 }

@@ -438,7 +438,7 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 		if x.At.UnixNano() < r.since && r.since != 0 || x.At.Before(tenantCreated) {
 			continue
 		}
-		if r.since = 0; u.NoLocal && x.From == s.clientID {
+		if r.since = 0; u.NoLocal && x.From == s.clientID || u.parts().Excludes(x.Topic) {
 			continue
 		}
 		sl := slot{IDs: u.ids, QoS: u.QoS, At: b.now, Flags: flagIf(x.Retain && u.RetainAsPublished, queue.Retain)}

@@ -46,6 +46,7 @@ func (n *Node) startAccess() {
 	n.engine.SetDemotionCheck(n.isDemoted)
 	n.engine.OnImpliedFilters(n.reviseAccess)
 	n.engine.SetAssignedCheck(func() bool { return n.meta.HasLevel(featurelevel.AssignedSubscriptions) })
+	n.engine.SetWideFilterCheck(func() bool { return n.meta.HasLevel(featurelevel.WideFilters) })
 	n.acl.revocations = newRevocations(n.engine, n.meta)
 	n.acl.revisions.pending = make(chan struct{}, 1)
 	n.acl.view, n.acl.lists = n.meta.View, accesslist.NewFollower(n.engine, n.meta.View)
@@ -83,6 +84,9 @@ func (n *Node) accessChecksum() string {
 	for _, name := range sortedKeys(all) {
 		if !all[name].EnableACL {
 			text += "/" + name
+		}
+		if all[name].ACLWideFilters {
+			text += "/wide-filters-" + name
 		}
 	}
 	if cfg.Bool(config.TrustUsernamesKey) {

@@ -91,7 +91,7 @@ func zone(c config.Zone) engine.Zone {
 		z.Newcomers = engine.AllNewcomers
 	}
 	z.SkipAuthenticators, z.Authenticators, z.ClientAttributes = !c.EnableAuthn, c.AuthPlugins, c.ClientAttributes
-	z.EnableACL = c.EnableACL
+	z.EnableACL, z.ACLWideFilters = c.EnableACL, c.ACLWideFilters
 	z.EnableBan = c.EnableBan
 	z.HideFigures = !c.EnableStats
 	z.ACLDenyAction = engine.DenyIgnore

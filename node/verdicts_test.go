@@ -35,13 +35,14 @@ func (w verdictWorld) post(status int, path string, body object) object {
 	return out
 }
 
-func newVerdictWorld(t *testing.T, seed uint64) verdictWorld {
+func newVerdictWorld(t *testing.T, seed uint64, isWide bool) verdictWorld {
 	w := verdictWorld{T: t, r: rand.New(rand.NewPCG(seed, 1)), rules: `{allow, all, subscribe, ["end"]}.` + "\n"}
 	w.n = start(t, map[string]string{
 		"zone.external.max_topic_levels": w.pick("0", "2"), "zone.external.max_clientid_len": w.pick("25", "100"),
 		"zone.external.max_packet_size": w.pick("300", "1MB"), "zone.external.enable_ban": w.pick("on", "on", "off"),
 		"zone.external.wildcard_subscription": w.pick("true", "true", "false"), "zone.external.shared_subscription": w.pick("true", "false"),
 		"zone.external.retain_available": w.pick("true", "true", "false"), "retainer.max_retained_messages": w.pick("0", "1"),
+		"zone.external.acl_wide_filters": strconv.FormatBool(isWide),
 	})
 	plugin(t, w.n, "emqx_auth_username", "load")
 	for _, name := range verdictUsers {
@@ -51,7 +52,11 @@ func newVerdictWorld(t *testing.T, seed uint64) verdictWorld {
 		who := w.pick("all", `{user, "`+w.pick(verdictUsers...)+`"}`, `{client, "`+w.pick(verdictIDs...)+`"}`)
 		w.rules += fmt.Sprintf("{%s, %s, %s, [%q]}.\n", w.pick("allow", "deny"), who, w.pick("publish", "subscribe", "pubsub"), w.pick(append(verdictFilters, "%u/#")...))
 	}
-	w.rules += w.pick("{allow, all}.", "{allow, all}.", `{allow, all, pubsub, ["a/#"]}.`)
+	if isWide {
+		w.rules += `{allow, all, publish, ["#"]}. {allow, all, subscribe, ["a/+", "%u/#"]}. ` + w.pick("", "{deny, all}.")
+	} else {
+		w.rules += w.pick("{allow, all}.", "{allow, all}.", `{allow, all, pubsub, ["a/#"]}.`)
+	}
 	lacewingAPI(t, w.n, 200, "PUT", "acl", object{"text": w.rules})
 	w.post(200, "bans", object{"type": "client_id", "value": w.pick(verdictIDs...)})
 	w.post(200, "bans", object{"type": "username", "value": w.pick("u1", "nobody")})
@@ -83,6 +88,7 @@ func (w verdictWorld) logIn(id string, counts map[string]int) *client {
 	if counts[fmt.Sprint("subscribe ", err == nil)]++; said["subscribe"].(object)["allowed"] != (err == nil) {
 		w.Fatalf("the subscription of %s as %s to %s: got %v, but the test said %v\n%s", id, user, filter, err, said, w.rules)
 	}
+	counts[fmt.Sprint("parts ", said["subscribe"].(object)["parts"] != nil)]++
 	if strings.ContainsAny(filter, "+#") && said["publish"].(object)["allowed"] == true {
 		w.Fatalf("the test allows publishing to %s", filter)
 	}
@@ -106,9 +112,9 @@ func (w verdictWorld) receives(c *client, payload string) (got bool) {
 func TestVerdictsAgreeWithClients(t *testing.T) {
 	t.Parallel()
 	counts := map[string]int{}
-	for seed := range uint64(12) {
+	for seed := range uint64(20) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			w := newVerdictWorld(t, seed)
+			w := newVerdictWorld(t, seed, seed >= 12)
 			for round := range 15 {
 				ids := w.r.Perm(len(verdictIDs))
 				from, to := verdictIDs[ids[0]], verdictIDs[ids[1]]
@@ -135,7 +141,7 @@ func TestVerdictsAgreeWithClients(t *testing.T) {
 			}
 		})
 	}
-	for _, kind := range []string{"login", "subscribe", "delivery"} {
+	for _, kind := range []string{"login", "subscribe", "parts", "delivery"} {
 		if counts[kind+" true"] < 5 || counts[kind+" false"] < 5 {
 			t.Errorf("too few cases of %s: %v", kind, counts)
 		}

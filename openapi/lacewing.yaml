@@ -5344,6 +5344,7 @@ components:
       properties:
         allowed: {type: boolean}
         depends_on: {type: string, description: 'Present if the result is unknown, and names what decides it. `allowed` is then false.'}
+        parts: {type: array, items: {type: string}, description: Filters for the only topics that an allowed subscription would receive. Present only for a filter that `acl_wide_filters` grants., x-go-type-skip-optional-pointer: true}
         withheld: {type: array, items: {type: string}, description: Filters for the first topics that an allowed subscription would not receive., x-go-type-skip-optional-pointer: true}
         answers: {type: array, items: {$ref: '#/components/schemas/AccessAnswer'}}
 

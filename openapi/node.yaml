@@ -1533,6 +1533,7 @@ components:
       properties:
         allowed: {type: boolean}
         depends_on: {type: string, description: 'Present if the result is unknown, and names what decides it. `allowed` is then false.'}
+        parts: {type: array, items: {type: string}, description: Filters for the only topics that an allowed subscription would receive. Present only for a filter that `acl_wide_filters` grants., x-go-type-skip-optional-pointer: true}
         withheld: {type: array, items: {type: string}, description: Filters for the first topics that an allowed subscription would not receive., x-go-type-skip-optional-pointer: true}
         answers: {type: array, items: {$ref: '#/components/schemas/AccessAnswer'}}
 
@@ -2335,6 +2336,7 @@ components:
         id: {type: integer, format: int64, x-go-type-skip-optional-pointer: true}
         given: {type: string, description: Retained messages whose topics sort after this one have yet to be delivered for the subscription. Absent if none are pending.}
         assigned: {type: boolean, x-go-type-skip-optional-pointer: true, description: 'The subscription is from an API, so a login of the same user does not suspend it.'}
+        parts: {type: array, items: {type: string}, x-go-type-skip-optional-pointer: true, description: 'The filters of the only topics that the access rules have granted. Absent if they have granted the whole filter.'}
 
     PeerMoveRelease:
       type: object

@@ -86,8 +86,13 @@ func describeVerdict(t *nodeapi.TopicTested) string {
 		return " depends on " + *t.DependsOn
 	case !t.Allowed:
 		return " is denied"
-	case len(t.Withheld) > 0:
-		return " is allowed, except for " + strings.Join(t.Withheld, ", ")
 	}
-	return " is allowed"
+	text := " is allowed"
+	if len(t.Parts) > 0 {
+		text += " only for " + strings.Join(t.Parts, ", ")
+	}
+	if len(t.Withheld) > 0 {
+		text += ", except for " + strings.Join(t.Withheld, ", ")
+	}
+	return text
 }

@@ -27,6 +27,7 @@ func archiveItems() []engine.BackupItem {
 			Subscriptions: []engine.StoredSubscription{
 				{Subscription: engine.Subscription{Filter: "a/#", Share: "g", QoS: 1, ID: 7}},
 				{Subscription: engine.Subscription{Filter: "b/+"}, Owed: true, Given: "b/1"},
+				{Subscription: engine.Subscription{Filter: "c/#"}, Parts: engine.NewParts([]string{"c/1", "c/2/#"})},
 			},
 		}},
 		{Kind: engine.BackupDelivery, Sent: true, Delivery: engine.StoredDelivery{Seq: 7, QoS: 2, Recorded: true}},

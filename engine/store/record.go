@@ -63,6 +63,7 @@ const (
 	subscriptionPublished = 1 << 3
 	subscriptionHandling  = 4 // shift of retain handling, which has two bits
 	subscriptionAssigned  = 1 << 6
+	subscriptionWide      = 1 << 7 // its parts follow the share name
 
 	sessionHasUsername = 1 << 0
 	sessionCleanStart  = 1 << 1
@@ -182,8 +183,11 @@ func appendSubscription(b []byte, session uint64, x *engine.StoredSubscription) 
 	}
 	b = appendUint(append(b, byte(k)), session)
 	b = append(b, byte(x.QoS)|bit(x.NoLocal, subscriptionNoLocal)|bit(x.RetainAsPublished, subscriptionPublished)|
-		x.RetainHandling<<subscriptionHandling|bit(x.Assigned, subscriptionAssigned))
+		x.RetainHandling<<subscriptionHandling|bit(x.Assigned, subscriptionAssigned)|bit(x.Parts != "", subscriptionWide))
 	b = appendText(appendText(appendUint(b, uint64(x.ID)), x.Filter), x.Share)
+	if x.Parts != "" {
+		b = appendText(b, string(x.Parts))
+	}
 	if x.Owed {
 		b = appendText(b, x.Given)
 	}
@@ -522,12 +526,17 @@ func (c *cursor) subscription() engine.StoredSubscription {
 	flags := c.byte()
 	x := engine.Subscription{
 		QoS: packet.QoS(flags & flagQoS), NoLocal: flags&subscriptionNoLocal != 0, RetainAsPublished: flags&subscriptionPublished != 0,
-		RetainHandling: flags &^ subscriptionAssigned >> subscriptionHandling,
+		RetainHandling: flags &^ (subscriptionAssigned | subscriptionWide) >> subscriptionHandling,
 	}
 	c.must(x.QoS <= 2 && x.RetainHandling <= 2)
 	x.ID = c.uint32()
 	x.Filter, x.Share = string(c.text()), string(c.text())
-	return engine.StoredSubscription{Subscription: x, Assigned: flags&subscriptionAssigned != 0}
+	stored := engine.StoredSubscription{Subscription: x, Assigned: flags&subscriptionAssigned != 0}
+	if flags&subscriptionWide != 0 {
+		stored.Parts = engine.Parts(c.text())
+		c.must(stored.Parts != "" && stored.Parts.IsValid())
+	}
+	return stored
 }
 
 // session reads a session record into s, which has only its number.

@@ -255,10 +255,16 @@ func TestNamesEqualNaive(t *testing.T) {
 				t.Fatalf("Get(%q): got %p, want %p", name, got, want)
 			}
 		default:
-			filter := randomFilter(rnd)
+			filter := []string{randomFilter(rnd), randomFilter(rnd), randomName(rnd)}[:1+rnd.IntN(3)]
+			match := func(c Cursor, limit int, dst []*entry) ([]*entry, Cursor) {
+				if len(filter) == 1 {
+					return names.Match(filter[0], c, limit, dst)
+				}
+				return names.MatchAny(filter, c, limit, dst)
+			}
 			var want []string
 			for n := range model {
-				if naiveMatch(filter, n) {
+				if slices.ContainsFunc(filter, func(f string) bool { return naiveMatch(f, n) }) {
 					want = append(want, n)
 				}
 			}
@@ -268,7 +274,7 @@ func TestNamesEqualNaive(t *testing.T) {
 			var c Cursor
 			for !c.Done() {
 				before := len(found)
-				if found, c = names.Match(filter, c, limit, found); len(found)-before > limit {
+				if found, c = match(c, limit, found); len(found)-before > limit {
 					t.Fatalf("Match(%q): got %d results, limit %d", filter, len(found)-before, limit)
 				}
 			}

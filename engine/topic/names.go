@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -144,6 +145,27 @@ search:
 		}
 		return dst, Cursor{done: true}
 	}
+}
+
+// MatchAny is like Match for the names that match any of several filters. Each call searches for all of them.
+func (n *Names[T, P]) MatchAny(filters []string, c Cursor, limit int, dst []*T) ([]*T, Cursor) {
+	start, next := len(dst), Cursor{done: true}
+	for _, filter := range filters {
+		if !HasWildcard(filter) && filter < c.next {
+			continue
+		}
+		var end Cursor
+		if dst, end = n.Match(filter, c, limit, dst); !end.done && (next.done || end.next < next.next) {
+			next = end
+		}
+	}
+	// Only the names before the cursor that is furthest behind are complete.
+	found := slices.DeleteFunc(dst[start:], func(v *T) bool { return !next.done && P(v).Key() >= next.next })
+	slices.SortFunc(found, func(a, b *T) int { return strings.Compare(P(a).Key(), P(b).Key()) })
+	if found = slices.CompactFunc(found, func(a, b *T) bool { return P(a).Key() == P(b).Key() }); len(found) > limit {
+		found, next = found[:limit], Cursor{next: P(found[limit]).Key()}
+	}
+	return dst[:start+len(found)], next
 }
 
 // All is like Match for all names, including those that begin with $.

@@ -212,7 +212,7 @@ func (m *Monitor) explainReplay(w *messagePath, connected bool, subs []engine.Su
 	stream, recorded := m.o.Engine.Streams().Covering(w.Message.Topic)
 	i := slices.IndexFunc(subs, func(u engine.SubscriptionInfo) bool {
 		_, filter, isReplay := topic.CutReplay(u.Filter)
-		return isReplay && !u.Suspended && topic.ValidFilter(filter) && topic.Match(filter, w.Message.Topic)
+		return isReplay && !u.Suspended && topic.ValidFilter(filter) && topic.Match(filter, w.Message.Topic) && !u.Parts.Excludes(w.Message.Topic)
 	})
 	if !recorded || i < 0 || !m.o.Engine.Streams().AllowsReplay(stream) {
 		return false

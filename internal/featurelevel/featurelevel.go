@@ -44,3 +44,7 @@ const Withdrawals = 18
 
 // RuleConditions is the level from which the cluster's access rules can have conditions on the QoS and the retain flag.
 const RuleConditions = 18
+
+// WideFilters is the level from which a stored or moved subscription can have the granted parts of its filter. An older node would
+// ignore them, and queue all topics.
+const WideFilters = 18

@@ -24,32 +24,35 @@ type part struct {
 	end      int        // its rules end at this index, and begin at the end of the previous part
 	list     Authorizer // nil if it has no rules
 	unlisted *Entry     // a source that is asked about each topic, or that has not answered
+	isSource bool
+	isOpaque bool // it may decide topics that its listed rules do not name
 }
 
 // List lists the rules of a client.
 func (p *Policy) List(who Principal, answers Answers) *Listing {
 	l := &Listing{scope: p.Scope, isComplete: true}
 	l.client, _, _ = p.Scope.ForRules(who.Client, who.Client.Mountpoint+"#")
-	add := func(name string, list Authorizer, unlisted *Entry) {
+	add := func(name string, list Authorizer, unlisted *Entry, isSource bool) {
 		lister, isListed := list.(RuleLister)
 		if isListed {
 			l.rules = lister.AppendRules(l.rules, l.client)
 		}
-		l.isComplete = l.isComplete && unlisted == nil && (isListed || list == nil)
-		l.parts = append(l.parts, part{name, len(l.rules), list, unlisted})
+		isOpaque := unlisted != nil || !isListed && list != nil
+		l.isComplete = l.isComplete && !isOpaque
+		l.parts = append(l.parts, part{name, len(l.rules), list, unlisted, isSource, isOpaque})
 	}
 	if who.Rules != nil {
-		add("the rules of the client's login", who.Rules, nil)
+		add("the rules of the client's login", who.Rules, nil, false)
 	}
 	for i := range p.Entries {
 		switch e := &p.Entries[i]; {
 		case e.Source == nil:
-			add(e.Name, e.Rules, nil)
+			add(e.Name, e.Rules, nil, false)
 		case e.Source.Concerns(l.client, ActionSubscribe):
 			if a, known := answers.Answer(e, l.client, Request{Action: ActionSubscribe}); known {
-				add(e.Name, a.Rules, nil)
+				add(e.Name, a.Rules, nil, true)
 			} else {
-				add(e.Name, nil, e)
+				add(e.Name, nil, e, true)
 			}
 		}
 	}
@@ -68,7 +71,8 @@ type Subscription struct {
 	Name   string
 	Filter string // without the prefix of a shared, local or replay subscription
 	QoS    packet.QoS
-	// Whole means that no rule hides a topic from it.
+	Parts  Parts
+	// Whole means that no rule hides a topic from it, or from its parts.
 	Whole bool
 	// WasPartial is Grant.Partial of its previous grant.
 	WasPartial bool
@@ -85,10 +89,10 @@ type Grant struct {
 }
 
 // A grantedFilter is a filter, as the rules see it, with the number of rules that apply to its topics. With 0, it is granted wholly.
-// With all rules, each topic would need an allow rule of its own, which is how parts of a filter can be granted.
 type grantedFilter struct {
 	filter string
 	before int
+	parts  Parts
 }
 
 // A Question is a query to a source that a result depends on.
@@ -100,6 +104,9 @@ type Question struct {
 
 // Grant finds the rules that precede the decision about each filter of u. The grant is valid only if no answer is missing.
 func (l *Listing) Grant(u Subscription, answers Answers) (g Grant, missing []Question) {
+	if u.Parts != "" {
+		return l.grantParts(u)
+	}
 	g = Grant{name: u.Name, qos: u.QoS}
 	for _, name := range append([]string{u.Filter}, l.scope.Originals(u.Filter)...) {
 		_, filter, ok := l.scope.ForRules(l.client, name)

@@ -10,6 +10,7 @@ import (
 // *Permissions allows every message that a subscription matches.
 //
 // A topic is hidden if the first rule that matches it denies it, unless a granted filter matches it and was decided at or before that rule.
+// A topic outside the parts of a wide filter that matches it is hidden too, unless another filter grants it.
 type Permissions struct {
 	// Waits means that the rights of the client are not known yet. Messages are queued unchecked, and none is sent.
 	Waits bool
@@ -24,6 +25,7 @@ type Permissions struct {
 	limit       int      // the rules from this index on hide nothing
 	deniesRest  bool     // a topic that no rule matches is hidden too
 	hasPartial  bool     // some grant is partial; otherwise only older messages need the check
+	hasWide     bool     // some grant has parts
 	grants      *grantNode
 	added, lost int          // the numbers of grants and of ends among the nodes
 	earlier     *Permissions // what an offline session could receive when its client left, or nil
@@ -55,7 +57,7 @@ func (p *Permissions) With(g Grant) *Permissions {
 	next := *p
 	next.grants, next.added, next.hasPartial = &grantNode{g, p.grants}, p.added+1, p.hasPartial || g.Partial
 	for _, x := range g.filters {
-		next.limit = max(next.limit, x.before)
+		next.limit, next.hasWide = max(next.limit, x.before), next.hasWide || x.parts != ""
 	}
 	return &next
 }
@@ -96,7 +98,7 @@ func (p *Permissions) CoveringOlder(previous *Permissions) (_ *Permissions, miss
 // Reduced returns p without the rules and grants if they hide nothing, and nil if nothing else is left.
 func (p *Permissions) Reduced() *Permissions {
 	switch {
-	case p.limit > 0 || p.deniesRest:
+	case p.limit > 0 || p.deniesRest || p.hasWide:
 		return p
 	case p.Waits || p.RefreshAt != 0:
 		return &Permissions{Waits: p.Waits, RefreshAt: p.RefreshAt}
@@ -180,13 +182,22 @@ func (p *Permissions) check(name string) (rule int, own string) {
 	l := p.listing
 	_, own, _ = l.scope.ForRules(l.client, name) // the engine keeps out the topics of other tenants
 	rule, v := l.firstMatch(p.limit, own, AnyQoS)
-	if isDenied := v == Deny || v == Ignore && p.deniesRest; !isDenied {
+	isDenied := v == Deny || v == Ignore && p.deniesRest
+	if !isDenied && !p.hasWide {
 		return -1, own
 	}
 	for g, x := range p.matching(own) {
-		if _, v := l.firstMatch(x.before, own, g.qos); v != Deny {
+		if x.parts.Excludes(name) {
+			isDenied = true
+		} else if _, v := l.firstMatch(x.before, own, g.qos); v != Deny {
 			return -1, own
 		}
+	}
+	switch {
+	case !isDenied:
+		return -1, own
+	case v != Deny:
+		return len(l.rules), own
 	}
 	return rule, own
 }

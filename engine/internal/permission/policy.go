@@ -16,6 +16,8 @@ type Principal struct {
 	Client *ClientInfo
 	Rules  Authorizer // from the login; may be nil
 	Exempt bool       // no rules apply, because it is a superuser or its zone has none
+	// WideFilters means that a denied filter may be granted in parts; see [Policy.Parts].
+	WideFilters bool
 }
 
 // A Policy is the authorization chain with the settings that complete it.

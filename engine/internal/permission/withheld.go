@@ -11,7 +11,8 @@ import (
 
 // A FilterLister is a TopicRule that can name its topics.
 type FilterLister interface {
-	// Filters returns the topic filters of the rule, with the values of c in their placeholders.
+	// Filters returns the topic filters of the rule, with the values of c in their placeholders. Only an allow rule with this
+	// method grants parts of a wide filter.
 	Filters(c *ClientInfo) []string
 }
 
@@ -21,10 +22,12 @@ type Withholding struct {
 	Rule   string
 }
 
+// MaxWithholdings limits the length of a list of Withholdings.
+const MaxWithholdings = 10
+
 const (
-	maxWithholdings = 10
-	sampleLevel     = "\uFFFD" // stands for a level that no rule names
-	sampleDepth     = 8        // the most levels that are tried for #
+	sampleLevel = "\uFFFD" // stands for a level that no rule names
+	sampleDepth = 8        // the most levels that are tried for #
 )
 
 // Withheld returns the first parts of a granted filter that p hides and before does not. before may be nil.
@@ -43,14 +46,17 @@ func (p *Permissions) Withheld(filter string, before *Permissions) (found []With
 		}
 		return false
 	}
+	if p.hasWide {
+		check(own) // no rule has to name what is outside the parts
+	}
 	for _, denied := range p.partsOf(own, true) {
 		if !check(denied) && before.Listing() != nil {
 			for _, exception := range before.partsOf(denied, false) { // the denial is old, but an exception to it may have gone
 				check(exception)
 			}
 		}
-		if len(found) >= maxWithholdings {
-			return found[:maxWithholdings]
+		if len(found) >= MaxWithholdings {
+			return found[:MaxWithholdings]
 		}
 	}
 	return found

@@ -60,6 +60,13 @@ func (t *Table) Match(filter string, c topic.Cursor, limit int, dst []*Entry) ([
 	return t.names.(*index).Match(filter, c, limit, dst)
 }
 
+// MatchAny is [topic.Names.MatchAny].
+//
+//go:noinline
+func (t *Table) MatchAny(filters []string, c topic.Cursor, limit int, dst []*Entry) ([]*Entry, topic.Cursor) {
+	return t.names.(*index).MatchAny(filters, c, limit, dst)
+}
+
 // Range is [topic.Names.Range].
 //
 //go:noinline

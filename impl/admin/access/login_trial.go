@@ -132,6 +132,9 @@ func (s LoginTrial) describe(p engine.Prediction) *api.TopicTested {
 		}
 		out.Answers = append(out.Answers, s.answer(by, step.Verdict, why, step.Took))
 	}
+	if out.Parts = p.Parts.List(); out.Parts != nil {
+		out.Answers = append(out.Answers, s.answer("acl_wide_filters", engine.Allow, "only these topics are delivered: "+strings.Join(out.Parts, ", "), 0))
+	}
 	for _, part := range p.Withheld {
 		out.Withheld = append(out.Withheld, part.Filter)
 		out.Answers = append(out.Answers, s.answer("withheld", engine.Deny, part.Filter+" is not delivered: "+part.Rule, 0))

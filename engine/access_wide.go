@@ -1,0 +1,121 @@
+package engine
+
+import (
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// With Zone.ACLWideFilters, a filter that the rules deny as a whole is granted in the parts that allow rules overlap. The subscription
+// keeps those parts. They limit what it matches (route_wide.go), and they are stored and move with it.
+
+// Parts are the granted parts of a wide filter. The zero value means that the whole filter is granted.
+type Parts = permission.Parts
+
+// NewParts returns the Parts with the given topic filters, which it sorts.
+func NewParts(filters []string) Parts { return permission.NewParts(filters) }
+
+// SetWideFilterCheck is for a cluster whose members may not all know StoredSubscription.Parts. While supported returns false, no further
+// wide filter is granted. It is called with no lock held.
+func (e *Engine) SetWideFilterCheck(supported func() bool) { e.revocation.storesParts.set(supported) }
+
+// parts returns the granted parts of u.
+func (u *sub) parts() Parts {
+	if p := u.granted.Load(); p != nil {
+		return *p
+	}
+	return ""
+}
+
+func (u *sub) isWide() bool { return u.granted.Load() != nil }
+
+// hides reports whether a share group must not give a topic to its member u. The parts apply even while the permissions wait.
+func (u *sub) hides(name string) bool { return u.parts().Excludes(name) || u.s.hides(name) }
+
+// storeParts sets the parts of u, which is not in the router.
+func (u *sub) storeParts(parts Parts) {
+	if parts == "" {
+		u.granted.Store(nil)
+	} else {
+		u.granted.Store(new(parts))
+	}
+}
+
+// grantsWideFilters reports whether the clients of z can have wide filters.
+func (e *Engine) grantsWideFilters(z *Zone) bool { return z.ACLWideFilters && !e.followsOriginal() }
+
+// grantParts returns what the rules grant of a filter that they have denied, or "". isWide says that the client has such a grant
+// already. No lock is held.
+func (e *Engine) grantParts(policy *permission.Policy, who permission.Principal, r permission.Request, answers permission.Answers, isWide bool) Parts {
+	if supported := e.revocation.storesParts.get(); !who.WideFilters || !isWide && supported != nil && !supported() {
+		return ""
+	}
+	return policy.Parts(who, r, answers)
+}
+
+// allowedFilter is Conn.allowed for the filter of a SUBSCRIBE, which may be granted in parts. name returns that of the subscription.
+func (c *Conn) allowedFilter(b *Batch, name func() string, filter string, qos packet.QoS) (parts Parts, ok bool) {
+	r := permission.Request{Name: filter, Action: ActionSubscribe, Options: permission.OptionsOf(qos, false)}
+	if c.allowed(b, r.Action, r.Name, r.Options) {
+		return "", true
+	}
+	if b.unknown != nil || !topic.HasWildcard(filter) || !b.e.grantsWideFilters(c.zone.load()) {
+		return "", false
+	}
+	x := c.subject()
+	x.s.subMu.Lock()
+	old := x.s.subs.get(name())
+	x.s.subMu.Unlock()
+	parts = b.e.grantParts(&x.policy, x.who, r, x.answers, old != nil && old.isWide())
+	return parts, parts != ""
+}
+
+// setParts changes the parts of u in the router and in the store. The caller replaces the permissions. s.subMu is held.
+func (s *Session) setParts(b *Batch, u *sub, parts Parts) {
+	if parts == u.parts() {
+		return
+	}
+	grown := -u.stored()
+	s.subs.count(u, -1)
+	s.e.router.setParts(u, parts)
+	s.mu.Lock()
+	if d := s.persisted.Load(); s.isPersistent() && !s.dead {
+		grown += u.stored()
+		d.subs += grown
+		s.e.durable.live.Add(grown)
+	}
+	s.putSub(b, u, u)
+	s.mu.Unlock()
+	s.subs.count(u, 1)
+	s.subState.set(subsChanged, true)
+	s.subState.set(subsCoverQueue, false)
+}
+
+// restoreGrant limits a session that was restored or has moved here to the stored parts of its wide filters, until its client returns.
+// u is about to be added. s.subMu is held, or s is not yet shared.
+func (s *Session) restoreGrant(u *sub) {
+	p := s.permissions.Load()
+	if u.isSuspended() || p.Listing() == nil && !u.isWide() {
+		return
+	}
+	if p.Listing() == nil {
+		p = permission.WithoutRules()
+		p.Number = s.e.shares.nextSort()
+		for _, earlier := range s.activeSubs() {
+			p = p.With(wholeGrant(p.Listing(), earlier))
+		}
+	}
+	s.permissions.Store(p.With(wholeGrant(p.Listing(), u)))
+}
+
+// excludes reports whether an active, unshared subscription of s matches a topic that is outside its parts.
+func (s *Session) excludes(name string) bool {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	for _, u := range s.activeSubs() {
+		if u.group == nil && u.reader == nil && topic.Match(u.bare(), name) && u.parts().Excludes(name) {
+			return true
+		}
+	}
+	return false
+}

@@ -36,7 +36,19 @@ func (s *sock) feedLayer(p []byte) engine.Next {
 		c.Receiving(s.loop.batch, len(p))
 	}
 	l.wire.lend(p)
-	next := engine.ReadOn
+	isBorrowed := l.tls.borrowBuffer(s.loop.recordBuffer())
+	next := s.decrypt()
+	l.tls.releaseBuffers(isBorrowed || next != engine.ReadOn)
+	l.wire.keep()
+	if s.phase <= established && l.wire.pending() {
+		s.sendControl(nil) // TLS has written a reply, for example to a key update
+	}
+	return next
+}
+
+// decrypt decodes any leftover plaintext, and then the records on the wire until they end or the engine pauses reading.
+func (s *sock) decrypt() engine.Next {
+	l, next := s.layer, engine.ReadOn
 	if len(l.plain) > 0 {
 		next = s.decode(l.prependPending(nil))
 	}
@@ -61,13 +73,6 @@ func (s *sock) feedLayer(p []byte) engine.Next {
 			s.closeGracefully(err)
 			return engine.Stop
 		}
-	}
-	l.wire.keep()
-	if next == engine.Hold {
-		l.tls.shrink()
-	}
-	if l.wire.pending() {
-		s.sendControl(nil) // TLS has written a reply, for example to a key update
 	}
 	return next
 }

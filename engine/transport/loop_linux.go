@@ -44,6 +44,7 @@ type loop struct {
 	count     atomic.Int64 // number of sockets, used to balance new ones
 
 	plain     []byte  // decrypted input; allocated on first use
+	records   []byte  // lent to the TLS connection that is being read; allocated on first use
 	answer    []byte  // scratch buffer for codec replies
 	drained   []*sock // sockets that became writable in this round
 	timed     []timer // sockets that have a deadline
@@ -367,6 +368,14 @@ func (l *loop) scratch() []byte {
 		l.plain = make([]byte, 16<<10)
 	}
 	return l.plain
+}
+
+// recordBuffer returns the buffer in which TLS connections decrypt their records.
+func (l *loop) recordBuffer() []byte {
+	if l.records == nil {
+		l.records = make([]byte, recordBufferSize)
+	}
+	return l.records
 }
 
 func (l *loop) handle(ev syscall.EpollEvent) {

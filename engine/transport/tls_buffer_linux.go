@@ -7,14 +7,21 @@ import (
 	"unsafe"
 )
 
-// crypto/tls keeps a buffer for the largest record that it has read, and has no method that releases it. A paused client would thus keep its
-// last record twice: there, and in its backlog. This file uses two unexported fields instead. If a release of Go changes them, it does
-// nothing, and TestPausedTLSClientKeepsNoRecordBuffer fails.
+// crypto/tls keeps a buffer for the largest record that it has read, and has no method that releases it. This file uses its unexported fields
+// to let the connections of an event loop decrypt in one shared buffer. If a release of Go changes the fields, it does nothing, and
+// TestTLSConnectionsShareRecordBuffer fails.
+//
+// No client may read another's data, which two rules ensure. A connection gets the shared buffer empty, so it reads only what it has put
+// there. It keeps no reference to that buffer after releaseBuffers, so nothing that it has yet to read can be overwritten.
 
 var (
 	rawInputOffset, hasRawInput = tlsField[bytes.Buffer]("rawInput") // the records that have not been decrypted
 	inputOffset, hasInputField  = tlsField[bytes.Reader]("input")    // unread plaintext, in the memory of rawInput
+	handOffset, hasHandField    = tlsField[bytes.Buffer]("hand")     // handshake messages
 )
+
+// recordBufferSize lets a bytes.Buffer make room for a whole record by moving its content, which needs twice the size of that record.
+const recordBufferSize = 40 << 10
 
 // tlsField returns the offset of a field of tls.Conn, and whether it exists with the type T.
 func tlsField[T any](name string) (offset uintptr, ok bool) {
@@ -31,12 +38,37 @@ func (c *tlsConn) buffers() (records *bytes.Buffer, plaintext *bytes.Reader) {
 	return (*bytes.Buffer)(unsafe.Add(conn, rawInputOffset)), (*bytes.Reader)(unsafe.Add(conn, inputOffset))
 }
 
-// shrink reduces the buffer for records to its unread bytes.
-func (c *tlsConn) shrink() {
-	const negligible = 2 << 10
-	if records, plaintext := c.buffers(); records != nil && plaintext.Len() == 0 && records.Cap()-records.Len() > negligible {
-		*records = *bytes.NewBuffer(append([]byte(nil), records.Bytes()...))
-		plaintext.Reset(nil)
+// borrowBuffer makes c decrypt in shared until releaseBuffers, and reports whether it does. A connection in the middle of a record
+// continues in its own buffer, so that a record in many pieces is not copied for each of them.
+func (c *tlsConn) borrowBuffer(shared []byte) (isBorrowed bool) {
+	records, _ := c.buffers()
+	if records == nil || records.Len() > 0 {
+		return false
+	}
+	*records = *bytes.NewBuffer(shared[:0])
+	return true
+}
+
+// releaseBuffers leaves c with no memory but that of its unread input. If copyRecords is set, which it must be after c has borrowed a buffer,
+// unread records move to a buffer of their own size.
+func (c *tlsConn) releaseBuffers(copyRecords bool) {
+	records, plaintext := c.buffers()
+	if records == nil {
+		return
+	}
+	var unread []byte
+	if plaintext.Len() > 0 { // after a warning alert, Read may decrypt a record ahead
+		unread = make([]byte, plaintext.Len())
+		_, _ = plaintext.Read(unread) // it has that many bytes
+	}
+	plaintext.Reset(unread)
+	if records.Len() == 0 {
+		*records = bytes.Buffer{}
+	} else if copyRecords {
+		*records = *bytes.NewBuffer(bytes.Clone(records.Bytes()))
+	}
+	if hand := (*bytes.Buffer)(unsafe.Add(unsafe.Pointer(c.Conn), handOffset)); hasHandField && hand.Len() == 0 {
+		*hand = bytes.Buffer{}
 	}
 }
 

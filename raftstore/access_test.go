@@ -123,8 +123,10 @@ func hashesOfSecret(t testing.TB) []string {
 	testkit.Must(t, errors.Join(err1, err2, err3))
 	scramOnly, withoutScram := native, native
 	scramOnly.Algo, scramOnly.Hash, withoutScram.Scram = algoScram, Hash(fmt.Sprintf("%x", native.Scram.StoredKey)), nil
+	renewed := digest
+	renewed.Salt, renewed.Scram = native.Salt, native.Scram
 	return []string{
-		native.HashText(), scramOnly.HashText(), withoutScram.HashText(), digest.HashText(), string(crypted),
+		native.HashText(), renewed.HashText(), scramOnly.HashText(), withoutScram.HashText(), digest.HashText(), string(crypted),
 		// From mosquitto_passwd.
 		"$7$101$ciSWr/QBZEHvxp17$TAXGI0AeMQXeU6KI5yNX0S93WihjV7C3ixGmKnp8yjdsBB76wVy6n3y/wQSl5gf7kkIT6bmSy/K/nlWpgyVOPg==",
 		"$6$Nq/VBhC08KBbTdfM$fynvwnkh8bq7VkbXvW27GUwyEK7NybFvsaCPMNBrsr1F3TQK0bIegaGaux3IF4h4zgiFjhEYfglcI5SY7lmodQ==",

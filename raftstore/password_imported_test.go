@@ -49,8 +49,19 @@ func TestForeignHashes(t *testing.T) {
 				return
 			}
 			err = s.RenewCredential(ctx, old, "secret")
-			if c, _ := s.View().Credential("k", tc.algo); err != nil || !fits(c) || c.Renewable() || c.Scram.Iterations != tc.rounds {
+			c, _ := s.View().Credential("k", tc.algo)
+			if err != nil || !fits(c) || c.Renewable() || c.Scram.Iterations != tc.rounds || (c.Hash == old.Hash) != tc.costly {
 				t.Errorf("renewed: %+v, %v", c, err)
+			}
+			if exported, err := ParseCredential("k", tc.algo, c.HashText()); err != nil || !reflect.DeepEqual(exported, c) {
+				t.Errorf("exported and imported again: got %+v, %v; want %+v", exported, err, c)
+			}
+			if c.Scram = (&Scram{Iterations: 1}); !fits(c) {
+				t.Error("a plain login is checked against the SCRAM verifier")
+			}
+			changed, err := NewCredential("k", tc.algo, "sha256", "newer")
+			if err := errors.Join(err, s.PutCredential(ctx, changed, IfPresent)); err != nil {
+				t.Fatal(err)
 			}
 			if err := s.RenewCredential(ctx, old, "secret"); !errors.Is(err, ErrNotFound) {
 				t.Errorf("renewal of one that has changed: got %v, want %v", err, ErrNotFound)

@@ -15,7 +15,8 @@ import (
 //
 //	$lacewing$algo$salt$digest[$iterations$storedKey$serverKey]
 //
-// Binary fields are in hexadecimal. The last three are the SCRAM verifier.
+// Binary fields are in hexadecimal. The last three are the SCRAM verifier. An imported hash has this form only if it has a verifier, and
+// its digest is then its stored form.
 const textPrefix = "$lacewing$"
 
 // Algorithm returns the name of the hash that the password is checked against.
@@ -28,13 +29,17 @@ func (c Credential) Algorithm() string {
 
 // HashText returns the hash with its salt and parameters, in a form that [ParseCredential] reads.
 func (c Credential) HashText() string {
+	digest := string(c.Hash)
 	if c.Algo == algoForeign {
-		if f := c.Hash.foreign(); f.Algo == "bcrypt" || f.Algo == "argon2id" {
+		switch f := c.Hash.foreign(); {
+		case f.Algo == "bcrypt" || f.Algo == "argon2id":
 			return string(f.Sum)
+		case c.Scram == nil:
+			return digest
 		}
-		return string(c.Hash)
+		digest = hex.EncodeToString([]byte(digest))
 	}
-	text := fmt.Sprintf("%s%s$%x$%s", textPrefix, c.Algo, c.Salt, string(c.Hash))
+	text := fmt.Sprintf("%s%s$%x$%s", textPrefix, c.Algo, c.Salt, digest)
 	if s := c.Scram; s != nil {
 		text += fmt.Sprintf("$%d$%x$%x", s.Iterations, s.StoredKey, s.ServerKey)
 	}
@@ -101,8 +106,14 @@ func parseNative(fields []string) (c Credential, ok bool) {
 		c.Scram = s
 	}
 	ok = ok && len(c.Salt) > 0 && len(c.Salt) <= password.MaxSum
-	if c.Algo == algoScram {
+	switch c.Algo {
+	case algoScram:
 		return c, ok && c.Scram != nil && string(c.Hash) == hex.EncodeToString(c.Scram.StoredKey)
+	case algoForeign:
+		f := Hash(decode(fields[2])).foreign()
+		var err error
+		c.Hash, err = Foreign(f).Hash()
+		return c, ok && err == nil && c.Scram != nil && f.AtMost(password.MaxIterations)
 	}
 	sample, known := c.digest("")
 	return c, ok && known && len(sample) == len(c.Hash)

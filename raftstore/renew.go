@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"encoding/hex"
 
 	"github.com/lacewing-mqtt/lacewing/internal/password"
 )
@@ -10,7 +9,7 @@ import (
 // Values of Credential.Algo that only imported credentials have.
 const (
 	algoForeign = "foreign" // Hash is the stored form of a Foreign
-	algoScram   = "scram"   // only Scram is stored, because an additional digest would be easier to crack
+	algoScram   = "scram"   // Hash repeats the key in Scram; releases up to 0.11.0 converted PBKDF2 to this
 )
 
 const (
@@ -28,7 +27,7 @@ func ForeignCredential(kind, id string, f Foreign) (Credential, error) {
 }
 
 func (c Credential) checkImported(password string) bool {
-	if c.Scram == nil {
+	if c.Algo == algoForeign || c.Scram == nil {
 		return c.Hash.foreign().Check(password)
 	}
 	s, err := newScram(password, c.Salt, c.Scram.Iterations)
@@ -40,16 +39,16 @@ func (c Credential) Costly() bool {
 	return c.Algo == algoScram || c.Algo == algoForeign && !c.Hash.foreign().IsDigest()
 }
 
-// Renewable reports whether the hash is imported and can be replaced with a native one that is at least as strong.
+// Renewable reports whether the hash is imported and lacks a SCRAM verifier, which can be made at least as strong.
 func (c Credential) Renewable() bool {
-	return c.Algo == algoForeign && c.Hash.foreign().AtMost(password.MaxIterations/roundsPerSHA512)
+	return c.Algo == algoForeign && c.Scram == nil && c.Hash.foreign().AtMost(password.MaxIterations/roundsPerSHA512)
 }
 
 // Renewable reports whether the hash is imported and can be replaced with a native one that is at least as strong.
 func (u User) Renewable() bool { return u.Hash.foreign().AtMost(roundsOfBcrypt) }
 
-// RenewCredential replaces a renewable credential with a native hash of its password. Error: [ErrNotFound] if the
-// credential has changed in the meantime.
+// RenewCredential adds a SCRAM verifier to a renewable credential, and replaces a single digest with a native one. PBKDF2 stays, because
+// checking a plain login against the verifier would cost up to nine times as much. Error: [ErrNotFound] if the hash has changed in the meantime.
 func (s *Store) RenewCredential(ctx context.Context, old Credential, password string) error {
 	f, rounds := old.Hash.foreign(), ScramIterations
 	if !f.IsDigest() {
@@ -59,11 +58,10 @@ func (s *Store) RenewCredential(ctx context.Context, old Credential, password st
 	if err != nil {
 		return err
 	}
-	c := Credential{Kind: old.Kind, ID: old.ID, Algo: "sha256", Salt: old.Salt, Scram: scram}
+	c := Credential{Kind: old.Kind, ID: old.ID, Algo: algoForeign, Salt: old.Salt, Hash: old.Hash, Scram: scram}
 	if f.IsDigest() {
+		c.Algo = "sha256"
 		c.Hash, _ = c.digest(password) // sha256 is always supported
-	} else {
-		c.Algo, c.Hash = algoScram, Hash(hex.EncodeToString(scram.StoredKey))
 	}
 	return s.ReplaceCredential(ctx, c, old.Hash)
 }

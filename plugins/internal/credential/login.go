@@ -106,14 +106,14 @@ type rehashJob struct {
 // maxRehashQueue is the capacity of the rehash queue. A job that is dropped or fails is repeated at a later login.
 const maxRehashQueue = 16 << 10
 
-// rehashLoop converts imported credentials to the native hash format, one at a time, until ctx ends.
+// rehashLoop renews imported credentials, one at a time, until ctx ends.
 func (p *Plugin) rehashLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case r := <-p.rehashQueue:
-			if now, _ := p.store.View().Credential(r.old.Kind, r.old.ID); now.Hash != r.old.Hash || !p.store.HasLeader() {
+			if now, _ := p.store.View().Credential(r.old.Kind, r.old.ID); now.Hash != r.old.Hash || !now.Renewable() || !p.store.HasLeader() {
 				continue
 			}
 			if err := p.store.RenewCredential(ctx, r.old, r.password); err != nil {

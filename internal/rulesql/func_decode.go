@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 )
@@ -149,34 +150,59 @@ var errTooComplex = errors.New("the payload is too large or too complex to check
 // Validate returns an error unless a payload matches a schema within the limits of a statement. If quick is set, the error may
 // be [ErrSlow].
 func Validate(s Schema, payload []byte, messageType string, quick bool) error {
-	return validate(s, payload, messageType, quick, 0)
+	_, err := validate(s, payload, messageType, quick, 0)
+	return err
 }
 
-// ValidateInTurn is like Validate without quick, but first waits for its turn. It is for a payload that has caused [ErrSlow].
-func ValidateInTurn(s Schema, payload []byte, messageType string) (err error) {
+// A QuickLimit learns from the slow checks of one schema which payloads are too long for a quick attempt. It follows the valid payload
+// with the least work for each byte, so a client with expensive payloads cannot make the payloads of others wait. The zero value is
+// ready for use, and safe for concurrent use.
+type QuickLimit struct{ bytes atomic.Int64 }
+
+// IsExceededBy reports whether a quick attempt to check payload would probably end with [ErrSlow].
+func (l *QuickLimit) IsExceededBy(payload []byte) bool {
+	limit := l.bytes.Load()
+	return limit > 0 && int64(len(payload)) > limit
+}
+
+func (l *QuickLimit) learn(payload []byte, work int) {
+	limit := int64(len(payload)) * quickWork / int64(max(work, 1))
+	for old := l.bytes.Load(); limit > old && !l.bytes.CompareAndSwap(old, limit); {
+		old = l.bytes.Load()
+	}
+}
+
+// ValidateInTurn is like Validate without quick, but first waits for its turn. It is for a payload that has caused [ErrSlow], or that
+// exceeds limit.
+func ValidateInTurn(s Schema, payload []byte, messageType string, limit *QuickLimit) (err error) {
+	var work int
 	turn := InTurn(func(allowance int64) bool {
-		err = validate(s, payload, messageType, false, allowance)
+		work, err = validate(s, payload, messageType, false, allowance)
 		return err != ErrSlow
 	})
 	turn.Release()
+	if err == nil {
+		limit.learn(payload, work)
+	}
 	return err
 }
 
 var validators = sync.Pool{New: func() any { return new(Evaluator) }}
 
-func validate(s Schema, payload []byte, messageType string, quick bool, allowance int64) error {
+func validate(s Schema, payload []byte, messageType string, quick bool, allowance int64) (work int, _ error) {
 	e := validators.Get().(*Evaluator)
 	e.Quick, e.Allowance = quick, allowance
 	mismatch, err := e.check(s, payload, messageType)
+	work = e.granted - e.work
 	e.Reset(nil)
 	validators.Put(e)
 	switch err {
 	case nil:
-		return mismatch
+		return work, mismatch
 	case ErrSlow:
-		return err
+		return work, err
 	}
-	return errTooComplex
+	return work, errTooComplex
 }
 
 // check returns why a payload does not match a schema, or the error that has ended the check.

@@ -73,7 +73,7 @@ func TestLargeInputsWaitForMemory(t *testing.T) {
 	}
 }
 
-// slowSchema accepts all data, with more work than a quick attempt may do.
+// slowSchema accepts all data. Each byte 9 takes more work than a quick attempt may do, and each other byte a tenth of that.
 type slowSchema struct {
 	rulesql.Schema
 	attempts *atomic.Int32
@@ -81,22 +81,34 @@ type slowSchema struct {
 
 func (s slowSchema) Decode(data rulesql.Value, _ string, spend func(int)) (rulesql.Value, error) {
 	s.attempts.Add(1)
-	spend(1 << 19)
+	spend(30_000*len(data.Str()) + 270_000*strings.Count(data.Str(), "9"))
 	return data, nil
 }
 
-func TestSlowCheckHasOneQuickAttempt(t *testing.T) {
-	b := start(t, validating(`{}`, "checked")...)
-	var attempts atomic.Int32
-	b.engine().current.Load().checks[0].schema = slowSchema{attempts: &attempts}
-	b.Connect(plugintest.Anonymous("client")).Publish("checked", "1", false)
-	if got := attempts.Swap(0); got != 2 {
-		t.Errorf("got %d attempts for a client, want 2", got)
-	}
-	_, err := b.Engine.PublishStored(t.Context(), &engine.Message{Topic: "checked", Payload: []byte("1")})
-	testkit.Must(t, err)
-	if got := attempts.Load(); got != 2 {
-		t.Errorf("got %d attempts for the API, want 2", got)
+func TestSlowChecksLearnToSkipTheQuickAttempt(t *testing.T) {
+	for _, source := range []string{"client", "API"} {
+		b := start(t, validating(`{}`, "checked")...)
+		var attempts atomic.Int32
+		c, client := b.engine().current.Load().checks[0], b.Connect(plugintest.Anonymous("client"))
+		c.schema = slowSchema{attempts: &attempts}
+		for i, step := range []struct {
+			payload  string
+			attempts int32
+			isLong   bool
+		}{
+			{"111111111111", 2, true}, {"111111111111", 1, true}, {"1111", 1, false},
+			{"919", 2, false}, {"1111", 1, false}, // an expensive payload does not lower the limit
+		} {
+			if source == "client" {
+				client.Publish("checked", step.payload, false)
+			} else {
+				_, err := b.Engine.PublishStored(t.Context(), &engine.Message{Topic: "checked", Payload: []byte(step.payload)})
+				testkit.Must(t, err)
+			}
+			if got, isLong := attempts.Swap(0), c.quickLimit.IsExceededBy([]byte(step.payload)); got != step.attempts || isLong != step.isLong {
+				t.Errorf("%s, step %d: got %d attempts and the limit exceeded %v, want %+v", source, i, got, isLong, step)
+			}
+		}
 	}
 }
 

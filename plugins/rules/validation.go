@@ -56,10 +56,11 @@ func (v Validation) checkTopics() error {
 // check is a validation that is in effect.
 type check struct {
 	Validation
-	fromFile  bool
-	schema    rulesql.Schema
-	broken    error // why there is no schema, so that all payloads fail
-	slowWills *verdicts
+	fromFile   bool
+	schema     rulesql.Schema
+	broken     error // why there is no schema, so that all payloads fail
+	slowWills  *verdicts
+	quickLimit rulesql.QuickLimit
 	*validationCounters
 }
 
@@ -214,14 +215,16 @@ func (s validatingSet) runCheck(c *check, m *engine.Message, quick bool) error {
 	switch {
 	case c.broken != nil:
 		return c.broken
+	case quick && c.quickLimit.IsExceededBy(m.Payload):
+		return rulesql.ErrSlow
 	case quick || !s.waits:
 		return rulesql.Validate(c.schema, m.Payload, c.MessageType, quick)
-	case m.Inside: // a client's message has had its quick attempt on the event loop
+	case m.Inside && !c.quickLimit.IsExceededBy(m.Payload): // a client's message has had its quick attempt on the event loop
 		if err := rulesql.Validate(c.schema, m.Payload, c.MessageType, true); err != rulesql.ErrSlow {
 			return err
 		}
 	}
-	return rulesql.ValidateInTurn(c.schema, m.Payload, c.MessageType)
+	return rulesql.ValidateInTurn(c.schema, m.Payload, c.MessageType, &c.quickLimit)
 }
 
 func (f finding) rejects() bool { return f.reason != "" && f.FailureAction != failureIgnore }

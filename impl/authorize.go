@@ -75,7 +75,7 @@ func (s *Server) isRevoked(c call, r *http.Request) bool {
 }
 
 // guard is the middleware that every operation of every API passes through. It enforces the operation's role, masks
-// secrets in the response, and writes the audit log.
+// secrets in the response, limits the memory of a page, and writes the audit log.
 func (s *Server) guard(c call, w http.ResponseWriter, r *http.Request, next http.HandlerFunc) {
 	role, denial := c.admit()
 	if denial != "" {
@@ -89,6 +89,9 @@ func (s *Server) guard(c call, w http.ResponseWriter, r *http.Request, next http
 	}
 	if c.op.redact && c.actor.Role != caller.Admin {
 		next = redacted(next)
+	}
+	if c.op.paging.size != nil {
+		next = s.withinMemory(c, next)
 	}
 	if c.op.audit == auditNever {
 		s.recordRefusal(c, w, r, next)

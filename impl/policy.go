@@ -36,6 +36,8 @@ type policy struct {
 	maxBody     int64      // x-max-body or x-max-open-body; 0 means no limit
 	bodyFollows bodyGrowth // x-max-body-follows
 
+	paging paging
+
 	redact     bool      // x-redact
 	audit      auditMode // x-audit
 	auditFirst bool      // x-audit-first
@@ -67,6 +69,9 @@ func policyOf(doc *openapi3.T, method string, o *openapi3.Operation) policy {
 		redact:      o.Extensions["x-redact"] != false,
 		audit:       auditMode(text("x-audit")),
 		auditFirst:  isSet("x-audit-first"),
+	}
+	if p.safe && !p.untimed {
+		p.paging = pagingOf(o)
 	}
 	also, _ := o.Extensions["x-also-allowed"].([]any)
 	for _, role := range also {

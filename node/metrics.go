@@ -33,9 +33,9 @@ func decodingMetrics() (all []impl.Metric) {
 		waiting, delayed := b.Stats()
 		labels := map[string]string{"kind": b.Name}
 		all = append(all, impl.Metric{
-			Name: "lacewing_decoding_waiting", Help: "Large inputs that are waiting for memory to be decoded.", Labels: labels, Value: float64(waiting),
+			Name: "lacewing_decoding_waiting", Help: "Large inputs and responses that are waiting for memory.", Labels: labels, Value: float64(waiting),
 		}, impl.Metric{
-			Name: "lacewing_decoding_delayed_total", Help: "Large inputs that have had to wait.", Labels: labels, Counter: true, Value: float64(delayed),
+			Name: "lacewing_decoding_delayed_total", Help: "Large inputs and responses that have had to wait.", Labels: labels, Counter: true, Value: float64(delayed),
 		})
 	}
 	return all

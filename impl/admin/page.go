@@ -143,3 +143,26 @@ func RowLimit(limit *int, fallback int) int {
 	}
 	return min(max(*limit, 1), MaxRowLimit)
 }
+
+// The range of [PageBytes].
+const MinPageBytes, MaxPageBytes = 64 << 10, 4 << 20
+
+type pageMemoryKey struct{}
+
+type pageMemory struct {
+	reserve func() int
+	release func()
+}
+
+// WithPageBytes returns a context in which [PageBytes] calls reserve, and [BeginWait] calls release.
+func WithPageBytes(ctx context.Context, reserve func() int, release func()) context.Context {
+	return context.WithValue(ctx, pageMemoryKey{}, pageMemory{reserve, release})
+}
+
+// PageBytes reserves memory for a page of messages, and returns the size at which that page must end. Call it on the request's goroutine.
+func PageBytes(ctx context.Context) int {
+	if memory, ok := ctx.Value(pageMemoryKey{}).(pageMemory); ok {
+		return memory.reserve()
+	}
+	return MaxPageBytes
+}

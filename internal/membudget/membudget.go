@@ -1,4 +1,4 @@
-// Package membudget keeps the decoding of messages, requests and files within the memory limit of the process.
+// Package membudget keeps the decoding of messages, requests and files, and the building of responses, within the memory limit of the process.
 //
 // All of them follow one rule. Work is charged for the values that it builds. Work that needs more than [Small] waits
 // for its turn in a [Budget]. Values that need more than [Ceiling] are refused.
@@ -23,12 +23,13 @@ const assumedLimit = 4 << 30
 
 // The budgets. Whoever has a reservation may only wait for a budget that is listed later, so there is no deadlock.
 var (
-	Uploads  = newBudget("uploads")  // the files of imports
-	Bodies   = newBudget("bodies")   // the text of other requests
-	Requests = newBudget("requests") // the values of requests
-	Messages = newBudget("messages") // the values of scripts, validations and rules
+	Responses = newBudget("responses") // the pages of lists, until their callers have read them
+	Uploads   = newBudget("uploads")   // the files of imports
+	Bodies    = newBudget("bodies")    // the text of other requests
+	Requests  = newBudget("requests")  // the values of requests
+	Messages  = newBudget("messages")  // the values of scripts, validations and rules
 
-	All = []*Budget{Uploads, Bodies, Requests, Messages}
+	All = []*Budget{Responses, Uploads, Bodies, Requests, Messages}
 )
 
 var limits struct {
@@ -105,6 +106,14 @@ func (b *Budget) Reserve(ctx context.Context, bytes int64) (Reservation, error) 
 		}
 	}
 	return Reservation{b, n}, nil
+}
+
+// TryReserve is Reserve for work that can do with less. It returns an empty reservation instead of waiting.
+func (b *Budget) TryReserve(bytes int64) Reservation {
+	if n := partsOf(bytes); b.free.TryAcquire(n) {
+		return Reservation{b, n}
+	}
+	return Reservation{}
 }
 
 // Share returns the least that a turn reserves, so that slow work on messages has at most one goroutine for each CPU.

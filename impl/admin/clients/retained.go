@@ -54,9 +54,6 @@ func (r Retained) List(ctx context.Context, filter string, w admin.Window) (admi
 	})
 }
 
-// retainedPageBytes ends a page of retained messages.
-const retainedPageBytes = 4 << 20
-
 // Page returns the retained messages that match a filter and follow the cursor. Errors: BadPage, BadParam, Forbidden.
 func (r Retained) Page(ctx context.Context, p api.ListRetainedMessagesParams) (api.RetainedMessages, error) {
 	filter, limit, maxPayload := conv.Or(p.Filter, "#"), conv.Or(p.Limit, 50), conv.Or(p.MaxPayload, maxPayloadLen)
@@ -69,9 +66,9 @@ func (r Retained) Page(ctx context.Context, p api.ListRetainedMessagesParams) (a
 	if err := checkFilterAsCaller(ctx, filter); err != nil {
 		return out, err
 	}
-	size := 0
+	size, maxSize := 0, admin.PageBytes(ctx)
 	for m := range r.Cluster.Engine.RetainedMatching(filter, string(after)) {
-		if n := len(out.Items); n == limit || size >= retainedPageBytes {
+		if n := len(out.Items); n == limit || size >= maxSize {
 			out.Next = base64.RawURLEncoding.EncodeToString([]byte(out.Items[n-1].Topic))
 			break
 		}

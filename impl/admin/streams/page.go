@@ -58,7 +58,7 @@ func parsePageRequest(ctx context.Context, name string, p api.ListStreamMessages
 		return r, err
 	}
 	q.Backward, q.MaxPayload = conv.Deref(p.Order) == api.StreamNewestFirst, conv.Or(p.MaxPayload, 64<<10)
-	q.Limit, q.MaxBytes = conv.Or(p.Limit, 50), pageBytes
+	q.Limit = conv.Or(p.Limit, 50)
 	switch {
 	case q.Backward && conv.Deref(p.Wait) > 0:
 		return r, invalid("wait needs the order asc")
@@ -147,6 +147,9 @@ func (s *Service) awaitPage(ctx context.Context, r pageRequest, empty api.Stream
 func (s *Service) readPage(ctx context.Context, r pageRequest) (out api.StreamMessages, err error) {
 	out.Items = []api.StreamMessage{}
 	q := r.query
+	if q.MaxBytes = admin.MinPageBytes; q.Wait == 0 { // a request reserves no memory while it waits
+		q.MaxBytes = admin.PageBytes(ctx)
+	}
 	var b engine.StreamBatch
 	var gaps []uint64
 	for end := time.Now().Add(pageTime); !b.End && q.Limit > 0 && q.MaxBytes > 0 && time.Now().Before(end); q.Wait = 0 {

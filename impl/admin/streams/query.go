@@ -24,7 +24,6 @@ const (
 	idleWait  = time.Second // of a follower beyond maxFollowers
 	slotWait  = 5 * time.Second
 	pageTime  = 2 * time.Second
-	pageBytes = 4 << 20
 	scanBytes = 1 << 20 // of one read of a longer scan
 )
 

@@ -11,15 +11,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/tools/internal/proc"
 )
 
-// runConns opens n idle connections as fast as the broker accepts them, and reports the rate and the memory and CPU
-// time per connection. concurrency is the number of simultaneous TLS or WebSocket handshakes.
-func runConns(tg target, n, concurrency int, o options) (r result, err error) {
+// runConns opens idle connections as fast as the broker accepts them, and reports the rate and the CPU time per connection. It reports
+// their memory after they have used their topics.
+func runConns(tg target, sp spec, o options) (r result, err error) {
+	n, concurrency := sp.n, max(1, sp.window)
 	lp, err := newLoop()
 	if err != nil {
 		return r, err
 	}
 	defer lp.closeAll()
 	before, err := tg.usage()
+	if err != nil {
+		return r, err
+	}
+	anonymousBefore, err := tg.anonymousKB()
 	if err != nil {
 		return r, err
 	}
@@ -52,7 +57,14 @@ func runConns(tg target, n, concurrency int, o options) (r result, err error) {
 	if err != nil {
 		return r, err
 	}
+	if err := useTopics(lp, sp.topics, sp.size); err != nil {
+		return r, err
+	}
 	held, err := settled(lp, tg, o) // this also detects dropped connections
+	if err != nil {
+		return r, err
+	}
+	anonymousHeld, err := tg.anonymousKB()
 	if err != nil {
 		return r, err
 	}
@@ -68,10 +80,99 @@ func runConns(tg target, n, concurrency int, o options) (r result, err error) {
 		r.CPUsysUs = micros(u1.Sys-before.Sys) / float64(opened)
 		r.CPUpct = 100 * (u1.CPU - before.CPU).Seconds() / took.Seconds()
 		r.RSSBeforeKB, r.RSSPeakKB = before.RSSKB, max(u1.RSSKB, held.RSSKB)
-		r.BytesPer = float64(held.RSSKB-before.RSSKB) * 1024 / float64(n)
+		r.BytesPer = float64(anonymousHeld-anonymousBefore) * 1024 / float64(n)
 		r.BytesUnit = "B/conn"
 	}
 	return r, nil
+}
+
+// anonymousKB returns the broker's resident memory without the pages of its binary, which depend on the code that it has run.
+func (tg target) anonymousKB() (sum int64, err error) {
+	for _, pid := range tg.pids {
+		kb, err := proc.Anonymous(pid)
+		if err != nil {
+			return 0, err
+		}
+		sum += kb
+	}
+	return sum, nil
+}
+
+// useTopics lets one connection after the other publish a message on each of its own topics. It subscribes to the last one, and so
+// receives one message.
+func useTopics(lp *loop, topics, size int) error {
+	for i, c := range lp.conns {
+		if c == nil || topics == 0 {
+			continue
+		}
+		name := func(k int) string { return fmt.Sprintf("mqload/c/%d/sensor%d", i, k) }
+		c.out = appendSubscribe(c.out, c.version, 1, 0, []string{name(topics - 1)})
+		for k := range topics {
+			c.out = append(publishHead{version: c.version}.append(c.out, []byte(name(k)), size), make([]byte, size)...)
+		}
+		received := false
+		c.packet = func(first byte, _ []byte) error {
+			received = received || first == tPublish
+			return nil
+		}
+		c.touch()
+		if ok, err := lp.until(time.Now().Add(setupLimit), func() bool { return received }); err != nil || !ok {
+			return orTimeout(err, "waiting for a connection's own message")
+		}
+	}
+	return nil
+}
+
+// runVisits lets n clients connect, subscribe and leave, with up to concurrency at a time, and reports the CPU time for each.
+func runVisits(tg target, n, concurrency int) (r result, err error) {
+	lp, err := newLoop()
+	if err != nil {
+		return r, err
+	}
+	defer lp.closeAll()
+	before, err := tg.usage()
+	if err != nil {
+		return r, err
+	}
+	start := time.Now()
+	await := func(most int) error {
+		if ok, err := lp.until(start.Add(setupLimit), func() bool { return lp.live <= most }); err != nil || !ok {
+			return orTimeout(err, "visiting")
+		}
+		return nil
+	}
+	for i := range n {
+		c, err := lp.dial(tg, "mqload-v"+strconv.Itoa(i))
+		if err != nil {
+			return r, err
+		}
+		c.packet = func(first byte, body []byte) error {
+			switch {
+			case first == tConnack && len(body) >= 2 && body[1] == 0:
+				c.out = appendSubscribe(c.out, c.version, 1, 1, []string{"mqload/v/" + strconv.Itoa(i)})
+				c.touch()
+			case first == tSuback && len(body) > 2 && body[len(body)-1] == 1:
+				c.out = append(c.out, tDisconnect, 0)
+				c.flush()
+				c.close()
+			default:
+				return fmt.Errorf("refused: packet %#x % x", first, body)
+			}
+			return nil
+		}
+		if err := await(concurrency - 1); err != nil {
+			return r, err
+		}
+	}
+	if err := await(0); err != nil {
+		return r, err
+	}
+	r.Unit, r.Count, r.Seconds = "conn", uint64(n), time.Since(start).Seconds()
+	r.Rate = float64(n) / r.Seconds
+	after, err := settled(lp, tg, options{settle: 100 * time.Millisecond}) // the broker has yet to end the last connections
+	r.CPUus = micros(after.CPU-before.CPU) / float64(n)
+	r.CPUuserUs, r.CPUsysUs = micros(after.User-before.User)/float64(n), micros(after.Sys-before.Sys)/float64(n)
+	return r, err
 }
 
 // settled waits for the broker's memory to settle after a load, and returns its resource usage.

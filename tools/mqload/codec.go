@@ -69,8 +69,8 @@ func appendString(b []byte, s string) []byte {
 }
 
 // appendConnect adds a CONNECT without keep-alive. version is 4 (3.1.1) or 5. With MQTT 5, a persistent session expires
-// after an hour.
-func appendConnect(b []byte, version byte, clientID string, persistent bool) []byte {
+// after an hour. With a password, it also has the username "mqload".
+func appendConnect(b []byte, version byte, clientID string, persistent bool, password string) []byte {
 	flags, properties := byte(0x02), []byte{0}
 	if persistent {
 		flags, properties = 0, binary.BigEndian.AppendUint32([]byte{5, 0x11}, 3600)
@@ -78,10 +78,14 @@ func appendConnect(b []byte, version byte, clientID string, persistent bool) []b
 	if version != 5 {
 		properties = nil
 	}
-	b = appendUvarint(append(b, tConnect), 2+4+1+1+2+len(properties)+2+len(clientID))
+	payload := appendString(nil, clientID)
+	if password != "" {
+		flags, payload = flags|0xc0, appendString(appendString(payload, "mqload"), password)
+	}
+	b = appendUvarint(append(b, tConnect), 2+4+1+1+2+len(properties)+len(payload))
 	b = appendString(b, "MQTT")
 	b = append(append(b, version, flags, 0, 0), properties...)
-	return appendString(b, clientID)
+	return append(b, payload...)
 }
 
 // appendSubscribe adds one SUBSCRIBE for all filters.

@@ -75,7 +75,8 @@ func TestCompany(t *testing.T) {
 		}
 	})
 	tg := target{addr: netip.MustParseAddrPort(socket.Addr().String()), version: 4}
-	for _, sc := range []string{"latency:stuck=2", "latency:qos=1,stuck=1", "latency:retained=5000", "p2p:n=2,retained=5000,pace=20000", "retained:n=1000"} {
+	for _, sc := range []string{"latency:stuck=2", "latency:qos=1,stuck=1", "latency:retained=5000", "p2p:n=2,retained=5000,pace=20000", "retained:n=1000",
+		"conns:n=20,topics=3,size=20000", "visits:n=50"} {
 		runClean(t, sc, tg)
 	}
 

@@ -124,7 +124,7 @@ func (lp *loop) connect(tg target, o opened, clientID string) (*conn, error) {
 		return nil, err
 	}
 	c.layer = o.layer
-	c.out = appendConnect(c.out, tg.version, clientID, tg.persistent)
+	c.out = appendConnect(c.out, tg.version, clientID, tg.persistent, tg.password)
 	c.touch()
 	return c, nil
 }

@@ -37,6 +37,7 @@ type spec struct {
 	name, kind string
 	n, m       int // n publishers (or connections, messages, fan-out width), m subscribers
 	total      int // number of filters in a wildcard scenario
+	topics     int // on which each connection of conns publishes before it is idle
 	qos        int
 	size       int
 	window     int
@@ -54,7 +55,8 @@ var kinds = map[string]spec{
 	"fanin":    {n: 200, size: 64, window: 8},
 	"shared":   {n: 10, m: 10, size: 64, window: 32},
 	"latency":  {n: 50, size: 64, rate: 5000},
-	"conns":    {n: 10000, window: 16},
+	"conns":    {n: 10000, size: 64, window: 16},
+	"visits":   {n: 5000, window: 16},
 	"wildcard": {n: 10, m: 100, total: 100000, size: 64, window: 32},
 	"retained": {n: 50000, size: 64},
 }
@@ -112,7 +114,7 @@ func parseSpec(s string) (spec, error) {
 		return sp, fmt.Errorf("unknown scenario %q (see -list)", head)
 	}
 	sp.name = s
-	fields := map[string]*int{"n": &sp.n, "m": &sp.m, "total": &sp.total, "qos": &sp.qos,
+	fields := map[string]*int{"n": &sp.n, "m": &sp.m, "total": &sp.total, "topics": &sp.topics, "qos": &sp.qos,
 		"size": &sp.size, "window": &sp.window, "rate": &sp.rate, "persistent": &sp.persistent,
 		"burst": &sp.burst, "delay": &sp.delay, "work": &sp.work, "flush": &sp.flush,
 		"stuck": &sp.stuck, "retained": &sp.retained, "pace": &sp.pace}
@@ -130,9 +132,9 @@ func parseSpec(s string) (spec, error) {
 	switch {
 	case sp.qos > 2:
 		return sp, fmt.Errorf("scenario %q: qos must be 0, 1 or 2", s)
-	case sp.persistent > 1, sp.persistent == 1 && (sp.kind == "conns" || sp.kind == "retained"):
+	case sp.persistent > 1, sp.persistent == 1 && (sp.kind == "conns" || sp.kind == "visits" || sp.kind == "retained"):
 		return sp, fmt.Errorf("scenario %q: persistent must be 0, or 1 in a messaging scenario", s)
-	case sp.kind != "conns" && sp.size < stampLen:
+	case sp.kind != "conns" && sp.kind != "visits" && sp.size < stampLen:
 		return sp, fmt.Errorf("scenario %q: size must be at least %d", s, stampLen)
 	case sp.burst > 1:
 		return sp, fmt.Errorf("scenario %q: burst must be 0 or 1", s)
@@ -152,7 +154,9 @@ func (sp spec) run(tg target, o options) (r result, err error) {
 	var p plan
 	switch sp.kind {
 	case "conns":
-		return runConns(tg, sp.n, max(1, sp.window), o)
+		return runConns(tg, sp, o)
+	case "visits":
+		return runVisits(tg, sp.n, sp.window)
 	case "retained":
 		return runRetained(tg, sp.n, sp.size, o)
 	case "p2p", "latency":
@@ -245,6 +249,7 @@ func main() {
 		useTLS   = flag.Bool("tls", false, "connect with TLS, without verifying the certificate")
 		useWS    = flag.Bool("ws", false, "connect with WebSocket (with -tls: secure WebSocket)")
 		path     = flag.String("path", "/mqtt", "with -ws: the request path")
+		password = flag.String("password", "", "log in as the user mqload with this password")
 		list     = flag.Bool("list", false, "list the scenarios and exit")
 		report   = flag.Bool("report", false, "read JSON lines from files or standard input, and print medians and ratios")
 		base     = flag.String("base", "", "with -report: the broker that ratios are relative to (default: the first)")
@@ -282,7 +287,7 @@ func main() {
 	}
 	ap, err := netip.ParseAddrPort(*addr)
 	check(err)
-	tg := target{name: *name, addr: ap, pids: pids, version: byte(*version),
+	tg := target{name: *name, addr: ap, pids: pids, version: byte(*version), password: *password,
 		transportOptions: transportOptions{tls: *useTLS, ws: *useWS, path: *path}}
 	if tg.name == "" {
 		tg.name = *addr

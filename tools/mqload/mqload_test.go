@@ -44,7 +44,7 @@ func TestNextPacket(t *testing.T) {
 func TestConnectAndSubscribe(t *testing.T) {
 	for _, version := range []byte{4, 5} {
 		for _, persistent := range []bool{false, true} {
-			b := appendConnect(nil, version, "id", persistent)
+			b := appendConnect(nil, version, "id", persistent, "secret")
 			if _, _, n, err := nextPacket(b); err != nil || n != len(b) {
 				t.Fatalf("CONNECT v%d: % x", version, b)
 			}

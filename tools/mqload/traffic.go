@@ -38,7 +38,8 @@ type target struct {
 	pids       []int          // the broker's processes; none if they are unknown
 	to         netip.AddrPort // where subscribers connect; addr if it is not valid
 	version    byte
-	persistent bool // connections ask for persistent sessions
+	password   string // of the user "mqload"; empty for anonymous clients
+	persistent bool   // connections ask for persistent sessions
 	transportOptions
 }
 

@@ -51,9 +51,7 @@ func (ls *loops) listen(ln *Listener, network, address string, o ListenOptions) 
 	}
 	ln.addr = &net.UnixAddr{Name: address, Net: network}
 	if network == "tcp" {
-		if sa, err := syscall.Getsockname(a.fd); err == nil {
-			a.bound = fromSockaddr(sa)
-		}
+		a.bound = localAddress(a.fd)
 		ln.addr = net.TCPAddrFromAddrPort(a.bound)
 	}
 	a.openSpare()
@@ -139,16 +137,6 @@ func (a *acceptor) retune(o ListenOptions) {
 	if err := errors.Join(tuneListening(a.fd, a.bound.IsValid(), o), syscall.Listen(a.fd, o.backlog())); err != nil {
 		a.ln.d.log.Error("cannot change the socket options", "listener", o.Name, "err", err)
 	}
-}
-
-func fromSockaddr(sa syscall.Sockaddr) netip.AddrPort {
-	switch sa := sa.(type) {
-	case *syscall.SockaddrInet4:
-		return netip.AddrPortFrom(netip.AddrFrom4(sa.Addr), uint16(sa.Port))
-	case *syscall.SockaddrInet6:
-		return netip.AddrPortFrom(netip.AddrFrom16(sa.Addr).Unmap(), uint16(sa.Port))
-	}
-	return netip.AddrPort{}
 }
 
 // start registers the listening socket with its loop.
@@ -260,7 +248,7 @@ func (a *acceptor) discard(fd int, peer netip.AddrPort) bool {
 func limitUnsent(fd int, peer netip.Addr) {
 	const notSentLowWater, maxUnsent = 25, 16 << 10 // TCP_NOTSENT_LOWAT, and its value in bytes
 	if peer.IsValid() && !peer.IsLoopback() {
-		_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, notSentLowWater, maxUnsent) // without it, replies only take longer
+		rawSetOption(fd, syscall.IPPROTO_TCP, notSentLowWater, maxUnsent) // without it, replies only take longer
 	}
 }
 
@@ -319,9 +307,7 @@ func (a *acceptor) admit(fd int, peer netip.AddrPort) {
 	}
 	local := a.bound
 	if local.Addr().IsUnspecified() {
-		if sa, err := syscall.Getsockname(fd); err == nil {
-			local = fromSockaddr(sa)
-		}
+		local = localAddress(fd)
 	}
 	s := a.loop.ls.newSock(fd)
 	if o.KeepAlive.Off {

@@ -101,6 +101,10 @@ func (s *sock) launch(conn Endpoint) {
 
 // arm sets the flags to f and updates the epoll mask to match. The caller holds s.mu.
 func (s *sock) arm(f sockFlag) {
+	if f.events() == s.flags.events() && s.flags&muted == 0 {
+		s.flags = f
+		return
+	}
 	more := f.events()&^s.flags.events() != 0
 	s.flags = f &^ muted
 	if errno := epollControl(s.loop.epfd, syscall.EPOLL_CTL_MOD, int(s.fd), f.events(), s.gen); errno != 0 {
@@ -176,7 +180,7 @@ func (s *sock) KeepAlive() {
 	defer s.mu.Unlock()
 	if s.flags&(gone|noKeepAlive) == 0 {
 		// This fails only on a descriptor that is not a socket.
-		_ = syscall.SetsockoptInt(int(s.fd), syscall.SOL_SOCKET, syscall.SO_KEEPALIVE, 1)
+		rawSetOption(int(s.fd), syscall.SOL_SOCKET, syscall.SO_KEEPALIVE, 1)
 	}
 }
 
@@ -404,7 +408,7 @@ func (s *sock) end(err error) {
 	s.layer = nil
 	// Remove the table entry first, because the descriptor can be reused as soon as it is closed.
 	s.loop.ls.table.set(fd, nil)
-	_ = syscall.Close(fd) // all output is in the kernel, and the error has no recipient
+	rawClose(fd) // all output is in the kernel
 	s.mu.Unlock()
 	s.loop.count.Add(-1)
 	if was == established {

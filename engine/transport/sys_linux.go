@@ -10,7 +10,7 @@ import (
 
 // The system calls in this file use non-blocking descriptors and return at once, so they bypass the Go scheduler
 // (RawSyscall). Notifying the scheduler has a cost, and it lets other goroutines take the CPU between reading a
-// message and writing it.
+// message and writing it. It also wakes the runtime's monitor thread, which then polls until the process is idle again.
 
 func rawRead(fd int, p []byte) (int, syscall.Errno) {
 	n, _, errno := syscall.RawSyscall(syscall.SYS_READ, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)))
@@ -49,16 +49,36 @@ func rawAccept(ln int) (fd int, peer netip.AddrPort, errno syscall.Errno) {
 	if errno != 0 {
 		return -1, netip.AddrPort{}, errno
 	}
-	if sa.Family == syscall.AF_UNIX {
-		return int(n), netip.AddrPort{}, 0
+	return int(n), fromRawSockaddr(&sa), 0
+}
+
+// localAddress returns the address to which a socket is bound, or the zero value if it has none.
+func localAddress(fd int) netip.AddrPort {
+	var sa syscall.RawSockaddrInet6
+	size := uint32(unsafe.Sizeof(sa))
+	_, _, _ = syscall.RawSyscall(sysGetsockname, uintptr(fd), uintptr(unsafe.Pointer(&sa)), uintptr(unsafe.Pointer(&size))) // an error leaves sa empty
+	return fromRawSockaddr(&sa)
+}
+
+func fromRawSockaddr(sa *syscall.RawSockaddrInet6) netip.AddrPort {
+	if sa.Family != syscall.AF_INET && sa.Family != syscall.AF_INET6 {
+		return netip.AddrPort{}
 	}
 	addr := netip.AddrFrom16(sa.Addr).Unmap()
 	if sa.Family == syscall.AF_INET {
-		addr = netip.AddrFrom4((*syscall.RawSockaddrInet4)(unsafe.Pointer(&sa)).Addr)
+		addr = netip.AddrFrom4((*syscall.RawSockaddrInet4)(unsafe.Pointer(sa)).Addr)
 	}
 	port := (*[2]byte)(unsafe.Pointer(&sa.Port)) // always big-endian
-	return int(n), netip.AddrPortFrom(addr, binary.BigEndian.Uint16(port[:])), 0
+	return netip.AddrPortFrom(addr, binary.BigEndian.Uint16(port[:]))
 }
+
+// rawSetOption sets a socket option whose failure does no harm.
+func rawSetOption(fd, level, option int, value int32) {
+	_, _, _ = syscall.RawSyscall6(sysSetsockopt, uintptr(fd), uintptr(level), uintptr(option), uintptr(unsafe.Pointer(&value)), unsafe.Sizeof(value), 0)
+}
+
+// rawClose closes a socket. Without SO_LINGER, that does not wait for its output.
+func rawClose(fd int) { syscall.RawSyscall(syscall.SYS_CLOSE, uintptr(fd), 0, 0) }
 
 const vectorLen = 64 // buffers per writev call
 

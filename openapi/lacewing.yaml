@@ -461,7 +461,7 @@ paths:
       tags: [Topics]
       summary: List retained messages with their payloads
       description: >-
-        Returns one page, sorted by topic. A page ends after 4 MiB, so it can be short although more messages follow. A topic that
+        Returns one page, sorted by topic. A page ends after 4 MiB, or earlier on a busy node, so it can be short although more messages follow. A topic that
         has a retained message throughout is returned exactly once, even if messages change between the pages.
       parameters:
         - {name: filter, in: query, description: 'A topic filter, such as `sensors/+/state`. In a URL, write `+` as `%2B` and `#` as `%23`.', schema: {type: string, minLength: 1, maxLength: 4096, default: '#'}}
@@ -959,7 +959,7 @@ paths:
       tags: [Streams]
       summary: Query the messages of a stream
       description: >-
-        Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or
+        Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, or earlier on a busy node, so a page can be short or
         empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent.
         To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`.
         Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without

@@ -7053,7 +7053,7 @@ type ClientInterface interface {
 
 	// ListRetainedMessages List retained messages with their payloads
 	//
-	// Returns one page, sorted by topic. A page ends after 4 MiB, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
+	// Returns one page, sorted by topic. A page ends after 4 MiB, or earlier on a busy node, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
 	//
 	// Corresponds with GET /retained/messages (the `ListRetainedMessages` operationId).
 	ListRetainedMessages(ctx context.Context, params *ListRetainedMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -7377,7 +7377,7 @@ type ClientInterface interface {
 
 	// ListStreamMessages Query the messages of a stream
 	//
-	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
+	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, or earlier on a busy node, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 	//
 	// Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
 	ListStreamMessages(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -10020,7 +10020,7 @@ func (c *APIClient) GetRetained(ctx context.Context, params *GetRetainedParams, 
 
 // ListRetainedMessages List retained messages with their payloads
 //
-// Returns one page, sorted by topic. A page ends after 4 MiB, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
+// Returns one page, sorted by topic. A page ends after 4 MiB, or earlier on a busy node, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
 //
 // Corresponds with GET /retained/messages (the `ListRetainedMessages` operationId).
 func (c *APIClient) ListRetainedMessages(ctx context.Context, params *ListRetainedMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -10744,7 +10744,7 @@ func (c *APIClient) ExportStream(ctx context.Context, name StreamName, params *E
 
 // ListStreamMessages Query the messages of a stream
 //
-// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
+// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, or earlier on a busy node, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 //
 // Corresponds with GET /streams/{name}/messages (the `ListStreamMessages` operationId).
 func (c *APIClient) ListStreamMessages(ctx context.Context, name StreamName, params *ListStreamMessagesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -19877,7 +19877,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListRetainedMessagesWithResponse List retained messages with their payloads
 	//
-	// Returns one page, sorted by topic. A page ends after 4 MiB, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
+	// Returns one page, sorted by topic. A page ends after 4 MiB, or earlier on a busy node, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -20237,7 +20237,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListStreamMessagesWithResponse Query the messages of a stream
 	//
-	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
+	// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, or earlier on a busy node, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -32033,7 +32033,7 @@ func (c *ClientWithResponses) GetRetainedWithResponse(ctx context.Context, param
 
 // ListRetainedMessagesWithResponse List retained messages with their payloads
 //
-// Returns one page, sorted by topic. A page ends after 4 MiB, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
+// Returns one page, sorted by topic. A page ends after 4 MiB, or earlier on a busy node, so it can be short although more messages follow. A topic that has a retained message throughout is returned exactly once, even if messages change between the pages.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -32633,7 +32633,7 @@ func (c *ClientWithResponses) ExportStreamWithResponse(ctx context.Context, name
 
 // ListStreamMessagesWithResponse Query the messages of a stream
 //
-// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
+// Returns one page. A request stops after 2 seconds of searching or 4 MiB of messages, or earlier on a busy node, so a page can be short or empty although more messages follow. Continue with `cursor` and the same other parameters until `next` is absent. To follow a stream, pass `stream_id` and `next_offset` as `position`, set `wait`, and look at `resume_offset`. Messages whose expiry interval has passed are never returned. A node runs at most 16 queries of streams without `wait` at once. Further ones wait for up to 5 seconds, and then get 503 `overloaded`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -62646,117 +62646,117 @@ var swaggerSpec = []string{
 	"NcoYOI2aXi5a1qKEGpR1SYpv4HN3AODzS+UmIHKMU831CuRhkDzwC9qrm1RlPsqbc2Ztc8euYxu8Jkck",
 	"4uBjigu/ezcGMfB5p+oPpwEnpfVuFWhIcBFjEktAm4dtMRCsfy+4mHC0q8J2me24rvi1MSMAs4DAT2oV",
 	"j6fmXOlNjx0LCHyC49JHRcnNmJeN2JHtct1MtDPLh11llfgvr4qHcRMoFxCBymqeilaHwYPxxzVCZi5L",
-	"VYRgcZXD55K4FrUzYTMqTpw8M+NjEechwhB67AgxBkUAvTlE15pR1rYlfBkzUbpkvCgnQEoJxO0R4Z4d",
-	"rH0V6ncPBs9XZ49oLQlHFy1nkUU8HEMREvoCiApu2ZidYcabITxz47dwO9xN8xHlDkdT2bMSUMClUdo8",
-	"+d9PIEKf9tg7yTj7+fh9wuY6LwVL/3cKT/6vg1cUe/gP98HTdOMJ10Awtfcfe8ltQugQk+wqGRhWgNId",
-	"DM2EUlcS0EcwTpWb6JgbLEqrgPv+cmSbg0PDvaJtdtCogmeap8iq0ecxC9fzF4dPnx0+exZRcfUbqLhu",
-	"wgzYBAs0u8P6cjVXbNWYjFi63Tremhasio5wPhiScEVQhOaDYUllhKeYdtSIDckPrwGNi6xjO0kiY+pC",
-	"1LJ0GjUR9HGXclcVwjbUXg4BfMF3h/NJ04w4kcEZugzDkxse4TJifNddbEIyHCbk+WrUJaCTJfwl4lsg",
-	"iG4gHMK3V8TEEqW8VBIPOAR4cjULML6GTBYteCnsYHfkALKvPpmJ4U0T+cCQ1ghfrOyurcENuV8RFA2F",
-	"Krw3Bc7xqZBldB1Q01leiN79cHijIEEFTyG22kdeZ27IQllJ4bBzB2HYxtyJHcv06W24NKndLlkJ3+R7",
-	"vdI/rqzFHLql4E9ImWG5nNVYJiIZ7kof0pCsQDKuc160C/kxaG/JKmn4hcjwICHAIG/sQIwA6ffqJJzA",
-	"Xwc3JqoEWjpGhmrqzpwUDOoUx2rQ8TklsE7b2A/HH39iw4JXBkBaKRTh6Id67HiF0sca2wD3CZ5QRGYJ",
-	"0KAvGIzcgHfVoYEiOUkKCJRp4m0iPMNyaUrBMzd6LCFy3dZiqHQWW4CK0ihmQucqi72LS8PBaQpMSvBG",
-	"ctcIrocToFSa1GZGKsazLAYVCwczFK3a07mShTBEvV1qwadsaG0xs9yBBn2lF7tWVyB2t6GvbMPrFRZN",
-	"tAdK8GKAyYKwAJmS347saz6yT/WCzmu7xwogEtV8NEKnOCAxLG2y9Tpx6dK0lVrcTPR3jPB+sXyAK4eq",
-	"dYBoP8N7EOBXYYLWET4Jqem84QoVURg6B/hfDvvf/7U1uoDbtHM+Jpqa15hx2SWXGjcPN25IDxawDb39",
-	"l7A5Wzz4ddXuSJIiRGxI+ql5G1B5NXvs75Ss9G/6anUvPOmXkp3GKsLu+ulczLbTTK6upUUzfapuVNRm",
-	"kEBjf/j//3r0+P/yx7/3H39/9jn6d+/l489/9JP9g+++/udeclOZ49t5GvrfPA23a7bcYPkMuiaUhtQM",
-	"Pryil4JKZgZ8eD7Ki2KdzRLgO93TmKYVsNxTLARMIwIGexmZKZMj+JFDaAohL3u/n4qsx4LGycsOttCq",
-	"7w/Qvl+5cdwLq4ZIKlemFTKBIXv+fpw9OPeM+xHA/hwpPRZYCepjlUCfef3GjWGH/UPnUI6mVopGW+bu",
-	"Scn16VM/thZl6paod88yBMhm9XsEEgQuY+6sZZFTPl/OvvqRAXfOeUoFeMa5bxodNpy8NQ4Jx/0GNNd5",
-	"PptZNQfVh1rNrcySZoui8XyolYHUY83NxB1yhf3Mo/DFqrIm7jOtsmooMrTCajdgl25m+z2WdiEp+V8p",
-	"I1gKuN12kHZUuRwXCyoGcpM945UBXxtWGts5eUT9d5U+tkMSuVVHldUA9gxAlId4X8ZgPmuCQu7ZLDd8",
-	"UAhIRwZdWVsPBAXEY4IyIZZUaUK15s2uLHs4rXVlgVjcCW1x/RamG9YnENpudubBjaupBqj2P3lJIvr6",
-	"naNrS6+W9vnxa21DWqVuND747FUi/41R/RPqwy7rfjC5AltaF+CnH9ylEL/x07Od2e/GvtlH2aKenexp",
-	"BFzLM1zIysGlYwMujh8+sa9o9Q+0eShxabbRvNjYjdvzNMY/k5/SuLW5sjEfq5NMjHKZ4+k+8q0kocRp",
-	"jgiAxkMeYOKR/SuII9lHlWnNQL57krUjvbZep90v9+alRK7RwRnt2ZKfC7OU2VQjbVpRgXnJCj48N6G0",
-	"GWDUXUXgklZMUGs2OEVB1kltIm9bl+QnyhehxW70oN60cN9VL2ptI9yGO3X7nfhnRwdqcG+u2/WhiOxw",
-	"//vDp/3DTeaPKKvZRrsWAWUdyxuRciQU1Bdwuy8nYgFOzEzZq7TbnEMtMiHLnBfNYbQTaH+XNSXQQDvi",
-	"ajW7JavVOXKIX4wyUIQ/x3PNZlqVyH5yGZxMk8vzM6tY2u8tjuLBrDAcAFYCcmGMlGaDKi+gpmmk9LQl",
-	"7fgkl+en0Nwul9M30rKkMODbhjqFTthptGtwiTsJ/KrTZdM+eYWrZhJHu4mAVga+1x47VUD2CNmYRAtk",
-	"28SAkwIqRSAOEzxjhbCnnknAzCREP6soFHD0aDJEPYjXeQ6ZWrk8T9sFaufCtPaaaztwpy65W4vTujz2",
-	"GiofAJ+IDJkRURsA6luMnObz2282gd0u046y5+yrbyOBHYa0RuoeJGyKzyI3uKCXUIobsshfo8LxhPuk",
-	"+hIHTs8NG3Ft/zNTxuSDwt9RtJqzIWQkDgRU2ZWO4hNK7ih4xt6NWGrlO8XcUF4idDITjrAMlSNyRDic",
-	"QCxb4+dCYr/ylqT2OyPn13xcXyKp/c5WqBEAHkV8Aj3dNuLckCeJwr3ZB/kPDJFpNSc+PKSYrR+2Dh1z",
-	"VumxSCnkA0y00G9/xbV6GpQ1ZpUDIy1b7+UMXk1nBDifpn3xpTyaKPTdL+agHW/am2lH96fyZW6roVs8",
-	"mV2Ic+wt8E4JQf+mj/n74m3cXigafY2xEnMpk8SWAPxlMdKvFHNvpyIBgRUoj48FDw/48NwduSHLCgDI",
-	"Exfstu/6+fg9BdvxVXZTX0+G5k3K7131Ld6miXFfTelb9iNeygyHjJGO3gl89kr+CVALhVH+ZZQ7dxGV",
-	"zNkrq1RRqAy2N6a2zKGhiZoSJ7DPi8UZy6wWAVarDBA0KskveF7YS26bV4ImoDsC1Uacj1JMZ2mPfXSc",
-	"jtT1Eollh0pnSNqoHNuYQzBJyPzSYKpRel8TvAUk+Njtf0cBrXBS1/picNpbvDH3ANbCeLlxG85J0udO",
-	"OBQRzV27RwcFx8nMLmEJ4E6AMg2gFAWfmeiTUYDShz5FkmoP+f1+P6xotyAfPBxtbEqYHoJiyxAZExPy",
-	"RIDqygGDWGlImxoIIRnP1KwU2d+RjARwgZfRv5/1n7a6oqDtXV3S4eW34o7CYa3deg/cJeUWtmVzbjoP",
-	"O9zdY8ldqkp0iaRrYuJ5ub520Uvmdkzi2KUzOCZW8ZccxqNnG46P2EjhmFLNDKmdXI6TpYKHAAbdRr8s",
-	"ZmdRwl4D/BKpxQ7Uv4drVePqJf5PbhiGKz9OkF25eM223BIdyxOe9Z+S0Ad755GJzLQ6uVyz0+AaJH73",
-	"Nk0npXpfHAAblGR3C6axxnKliCA4B8ItfsHEl6EgHAsp5oTwYA0D+FeAzp7mZbnqEYgsiGu6+7eI4Zrb",
-	"Py19TOMzK7gsr9Uj8PjzH/vJ88MGF4Bdm7F6TB9i/z/AdtiZb2BLy6b/zbK5LQ+BPwgiVwFG+N3Jf2Uj",
-	"6Yn4MlO63OhCsHcXAHnJ5XgJDHAF1zFhqsjsXQaQZBJiHgFaCldvZ49+Keb2IX8Dwp6wgRhz6RnB6EMs",
-	"1kFsnNoVAe8S40omjLOCm5IhRn9+4QhhAxJNFJmx2iU3jA/gAmvtJ6uoYhyCITcRY6E/FQnDRoupqnk9",
-	"AncR9RhR2bmD+Zn6EdGS2u8LZcoIphs4B/iUWx2HWK32eSQTZ+n/eYwr/Pi9MmXqgY9hzGo0MpEndpob",
-	"4zGJVn7/I5+Z8HtE+zno0zuAzRnxqKPBTPkCskojzGojrI6l2z9AtDfkDLyFn1+TOdztcYJW7f4DwETa",
-	"4nkI323xPM5rg0GfWu1ZpCSrdmukOFM/OfqdmdAgzj2WDs1FGku1KqqpNCzFt6cJklfAf4nYI8VktrM8",
-	"s3/Q3iSIWiGHyl4OUoc9nhuWluJLiRFKoM97fpgSL+Agl1wv3PbusVPxpXSxejPTgmdmIkRJKEIAOwXu",
-	"B6WnVcEdh0hBSNx8pkyp1WzS6iCzP+RlCzouTJo9rmU1tWrP/T00F1b1rZ6u9sHHF1wDqWBQlD9AI/99",
-	"8vHD+72k9tnrk3/ufd7WxaaGpSgfk1FWOxFpNC/3cBobggCNx+EoL77x3OGtSM2RkLcGzYYFGGuN4E4A",
-	"tLyY84W5KnFD08m6NTY3QJWQGxBv8XjgHTCCUIMsRkBOA0h7Auq2n0Z62Z4iAOhdA+5WmonprFxsQvB+",
-	"rWSZy4p4+lKEjU798Ql5CuhLDJqOMhpSaRUIHqtE2qfovX6pEuTmSUk35k4h2Z+SpkT0bIfLkNqTpmTp",
-	"nOdWOdmHC6XO7SmVIj6D+1mP/eTNEogzALnPguWyFPqCY7WmbZ0AGwBY0HvvPbM8+jwJS2//uadItVNP",
-	"UQ/nB8VOBYy9HyoNM6Ok7YNjKkHr55lbQ2+KSKsY4fKdgs8WmFDXxjna0cz/5CfpL+DLLpW17kB6kc7u",
-	"5PT47dFPZ+/evPz4ww8nb0/TEPCxshxkzF0GwZYKOPVkp860GgorNj32rqSKnJkWQ5EJORSIAh3OYbu6",
-	"Ughi60cetpSbYdpkAIIX3HnNgbYTTX1XRpND+b0Du4efLEk9NjgQ4xzjfLr1VHWjbQs77fcPDhuR5Zes",
-	"FjuWGs8XGftu3sjoh21tf5o674AwZVvfYJpaDnxuhtFxj3/Z92512n+EPv5gu+ZP+w/QJfzs89etkPG7",
-	"g+0/OAz9lTH9l5oDBimikpLSC8VncVBUKimAopB0IWyo5s3SMizbQPN4+tFYOozhTjCs1JT6PeQLuFk7",
-	"8B9WFHZjBF6ShaCJrmvJCIS8zzUoxOBHIPeKt+EAW8WaMORW4JJu57VAjzvsEBoGHLbu+EHLpsIKJvfb",
-	"BoepHotr89zvylMJvbwdVyU0vYkt2bC5VW/oEcoeJhXS8ZK7i7z1G3ZeZ1wPSMIWBWRMw3tQ7uFUXtlR",
-	"Buzx9jK6/CJ3PjxCqAb+UPFbxQt/GTCrdKVDVckyYXRwJIxOE0x6uhCamJ+gHsvfKTx4GMQzKGuDmqWj",
-	"yTjnp70umnrc4ZFx1hPu23lkSBm4P/2u1JTlMnEUp3GqCFzROF7wrFUBzf49BIjbELs5iCvPatoEMpl4",
-	"5qo1xFJvILFzznWGxzvdj/ytZk1Q8ATX69udZTkDIVMQE5vx0goU4+y/Tz5+CBy3Pjdtqkqle5SXdiQZ",
-	"15ovmCgQWzI3rkSGpSiEv+5/ThMUZwe4tW9flEtHBgMizc7FAkXIzMQw5wUbTrjmQ7jRR2/NJctUNSgE",
-	"+61SYI7+4u6/o1wUWZrE3LwsL40oRgTXTqYsxflyayRaOXRsvIw7Wxd6a/Bmxkv6NGGp1fPgENinGwUc",
-	"yvBJ37617pr0Qgz+x/QNGHEZ1bmnBPEocMbBdDiZcX0+K6oxm4pS50NIqioNZrMhHlp4hDgLXFdLT1lu",
-	"N3ZC2AsxEaqdXFjYjC+i2AUhsbVSg4kiu+IdDU4nUl/hMuF1H0iRV2G5nav5RBUxR+U0L4o82tvNF8pc",
-	"li0pIgf92B4/6MOfziTf73KtOCqM8vqZ+3ADQ/UPWghUsRr5+FJu2JRL4rUDXawoay1WaLhJqM5SGSHb",
-	"xoevWV4KHMKLDcPZ/b2B1GprMb399tu9wRovR+OxFmOMp8pqKjQkAIuCCLzs7r2NywPaNhErdLtNcwI+",
-	"X1ftFf/Eij+FNAUyJDuWcgKIiHN0Cd3g3RvEP0QOXquaa9TUlXF0Hpi76c80H14c5xe4a5Y5zm0vT2oj",
-	"2pCJAVnWWHFoiNY5N6GfrRnULrK1t55ndaOihPbrE1qjM7GnGJBkrlMRO+gEOrApf9cg/ifpMdsl8aUk",
-	"RpcQVkv/Rgex/RYCtnw2E1wzLhcIGZI7epd13Mu/bT+aDYaQBEfKDhgqd6pja1LcoGQ/UswG4gLxww/z",
-	"Aoh7uz7SFtrHzqlnVv+VQnJrRHRJP6FnY5QMa5HyGKWlQjriphjKKTW1Q6nBJtZVTtAY7hKORennxa8m",
-	"ffL5sqUP25QtGGEM4K9Xxlr8Aw4hEHfrjBF0Sz9/jyAAM8q/rFQyJP1+P0xyl2IGehhc0bVkWO6TXzM1",
-	"l21FCDhXOypCwJffRhECDWutFD/sIoTSLWynXRHl15FAPfkD/7G2DOFNboYOJqMm3g7ey0spaLd5XjjP",
-	"VUbVAPYOSlvIJIGulx7hiyiFN2GZuMiHAByg7WuGQ2Gw4A5V6IC31R25HRFVFDm/EQTaos631UT4jbKd",
-	"Gwhf2pohftCsgNz0kbMNX0J+L1j1hHLro4pDTHiAec3lOKWkhqh+CTP6wMuLWZi8RGC81joHavdbnUNb",
-	"nYNbGBlmdMsdtwG11TfhIVojk8H+2WIw/CjK3Qhs/zZU9D0padhO5W6oYDiiO/7GEoT3ag7luIyjbLAs",
-	"UspSkS5pLDdoE5H2coOgI0O5AR+CA6Kh2qCMjYvN9Qb88e+ff8WKg8ef/zhInu5vLDjAEey24GBbK6b/",
-	"zYq5vYIDUpdKU7VNpDMvYwup2RM6izuBFMRmDya/5+OJd9raTaSkIF99j712T4O3BB/JDftdaAVnPW15",
-	"Mmm4PAf2jQVLgRwkTVgKWdZKszTTajYTGWQvDiuthYyT9/b7eLFwhhYkZiMm45FcUD6ka4DSLvmAbhch",
-	"ebNoANw5VTMaxiY1giFniFKUClpjgwVcW9zlKIBI+dx+qwFzV2COwF7Nfp/Boub4WbersL8/5GOkRdvs",
-	"rynVbK+zo2iXR6ab6RaF4F2mdamDhLaH6dYJIKlq5jffYAHpW1bSalC3OHeX8PGo2ROKpbTpANygJYVl",
-	"hCnzKffBS88WTmdoiI87XA9QF1SUyCXr9/b/lz9wiWVoyhd2V7rKmKZ9eOriPUvbsMN2CdmKUamuS1mM",
-	"PoJ8vtXExXu1iV5VZkFT1XawwrcJG1Qm92VgD3wDubH6oOHVXaPrt0zt2JzkRcYKcSEKyomDH694GeEg",
-	"LLWAMjgD9341Ck4Dt261eBBe+fHCRCdjsbDDDXHWo9V6A4wWBfJ7YBDLR1h0gDUByPLlyg1aSghW9ukr",
-	"reZGtG3VVVmkciinDmYcjnaYqh77OM2B0nFEZGZWC+JXLadkJZfzlK8jQnKnIh8wte9BlDbFPVDg7gXq",
-	"D4qNW2RrQmkhrmWXasiN6WreAujWIwOwoBeC8UJoa3BAMpURF0I7c4MdSSrYKXLIwuIy8OqRu1sqNtNq",
-	"UIgppnTA2yjsZ0L2yTSXlbXtZQaUde7rid2RpcECWQjrOlRdSKJw1gCge3nrEppIsPbfTMDIlgIAe30m",
-	"nFRx6SE0SwZqrl2GSS5ZCnX+wvSooZbKl1M3v7sUeddGy3mGq3SbMRrsQSyvrssgsRPBC6uB0DnQTWCf",
-	"zLgpO0ktNh5hvQFRauJYL0le3zqceuSAMa7uqd93L4iLbAwcCBlfmOCZQ5PTsElu37BwnmjPr6zFvzHN",
-	"IR+x1D0kJHAwwpmhRqNmIfrEa4K09tDAkYckynj0MHC3sZZKNTYkS9lRN6cSHewffnf44unzw+9uMaeo",
-	"NkNdtsHDivrAJrMbYtNOW7ezwJXcaUcd9FnB9djK9ViraobW1UQVmbW0XJIxORjY3/CLv2GmHqpLz3Bq",
-	"f1iLyid02SebTumVOJBzo8yqQZGbidBJVJ7JA3a1a8MTmmOLkP9LeHLYxV/sUWJmgE5h0P5LKLaSQTZ2",
-	"htnXxYLxKVQKTQT7G478b1E9ZPhyaSrsLEwFN5X2Oa9Q3UDJyLT3XHUolFgp6QK4oF/gSHPum0Z3/8+w",
-	"ett6+3d/3cJ+tWxJEDmnWJEX7GFfs9y2gRCmHXiWm3OSPbv6UzFVWGPfzNCzhWUXEfZ12tQxwd91843+",
-	"M+rLDmUtNLMuhyUa6F3KY7mozdF2QLrRby9PPloXgksB8IcF2CaoFBq9cTD+aLx/Jkj+i3iddkoxGloK",
-	"9FBU26EDzagzxXle2DsV/NQzRTaddndX0HahzTZrsvsVKL+0+LXSjUb7eA3l6LvSOGJSSBOH22ANw6Cc",
-	"aAAXsdJy9OndGgqT66YcjVR4Y6z+tiT+rlIEhPm4jcj8Jfbmtwj9CmnAJfUAvFgMK52XC5D/aB33Xv76",
-	"+WvyBz76sxHafVCocY7ffra/1hftPndIqJOuYASezdDszdSwmpJfv9LF3su9J3yWP7HDmedy/ORiHy5T",
-	"NJTld3/CCyuAGgPinMzIfWSnJBdxAmTALV2+IPfC5nVhrGQj/KnDSfO0q1ziOiyggZlWY82n+Dl4fqJW",
-	"XEVRQ40bZmAiSfhfjl6//2s9RzNkZYa34W8aXvZ6fRlQTCsZ8uXFhf02er0PkTcU5AVHGBARcslcMdMj",
-	"w6yak05Ruvn1HqWVt5384z2NG4qwasuFnQqYjUisWaqAS7hAJrioKZT61XZ+Iqdis/MxesF/oUNxr7ma",
-	"EsH6w7zBPNamDa+ZDdhEYsAmSp2bhA10nnmRRDpLHFEmitzOAg6cLrIBFZKw+xemFNPaWjlPTaM4VKZU",
-	"U6FdeoyTXBgDyD0x/FBdJdxVsKLSNhevIiX7NCyiJ620e6CoxrnEmSExAWAEh9rLS3uCl/k0nrePF0Lr",
-	"PGtcuvdqeG5ckTuc+WQC46T5PWcNFkbpniU2l5MfiS7gUYPw0sbGbOdLdS4kVqKBAqRtCGGUAYSQ6u8a",
-	"g1m1slPCTxNrBbFzsYiFx2rjpS0NNcUtsgd1hqxQYycujlJiPlF+ducTXsavhNrEr3AKWFWp5OPaWb7t",
-	"cfqs49M/iXKi8Kg76HDUnSr1E5d20+0969Kjd/baI3mBP3ja6fD9oOZwlMZ83Pv9wxfPvnvuPlQzId03",
-	"z5++OPz6/wIAAP//",
+	"VYRgcZXD55K4FrUzYTMqTpw8M+NjEechwhB67AgxBkUAvTn0rjUHmmtPCzaojMtLMMqavQQ9YyZKl4wX",
+	"5QT4KoHTPeLis/NgW0HV73Hi+erEEuMlQeyiUS2yiKJjKEKuX8BXwd0cEzfMeDO6Z2787m5Hwmk+vdy5",
+	"aSp7jAJAuDRKmyf/+wkE79Mee2cn6efj9wmb67wULP3fKTz5vw5eUVjiP9wHT9ONh18D99Tef+wlt4mu",
+	"QySzqzxhWBxK1zO0IEpdSQAmwRBWbqITcLAorW7u+3uTbQ7OE/eKttlBewueaZ4iq2GfxwRdz18cPn12",
+	"+OxZxNLVb2DpugkLYRNi0OwOq9LVNLJVOzMi8HbreGsKsio6Iv1gtMLVRxHQD0YslRGefdqxJjbkRbwG",
+	"oC4ynO0kiYypC1FL4GnURNDHXcpdVQjbUHulBFAJ3x06KE0z4kQGZ+gy5E9ueATZiKFfd+cJeXKYq+cL",
+	"VZcwUJagmYiKgdC7gYsI314RSUuUDVNJPOAQ+8mVM8D4GpJctOClsIPdkW/IvvpkJoY3zfEDQ1ojfLGy",
+	"u7YGN6SFRSg1FMXwjhY4x6dCltFNQU1neSF698MXjoIExT2F2GofeZ25IUFlJbvDzh1EaBvTKnYs06e3",
+	"4e2kdrskLHyT7/VK/7iyFnPoFtwyDGTTsFzOagQUkQx3ZRZpyGMgGdc5L9qF/Bi0t2SVNPxCZHiQEJaQ",
+	"N3YgfIDMfHV+TqC2g8sUFQktHSNDNXVnTgoGdYpjNegTnRKOp23sh+OPP7FhwSsD+K0UpXDMRD12vML2",
+	"Y41tQAIFJymCtgTU0BcMRm7A8eqAQpG3JAVwyjTxNhGeYbk0peCZGz1WF7luazFUOostQEUZFjOhc5XF",
+	"jsel4eA0BZIleCN5cgTXwwmwLU1qMyMV41kW442FgxnqWe3pXMlCGGLlLrXgUza0tphZ7kCDvtKLXasr",
+	"ELvb0Fe24fUKiybaYyh4McA8QliATMlvR/Y1H9mnekHntd1jBXCMaj4aob8cQBqWNtl6nbh0adpKLW7m",
+	"ADxG5L9YPsCVQ4U8wMGf4T0IoK0wd+sIn4Ssdd5whYrYDZ1v/C+H/e//2hp4wG3aOVUTTc1rTMbskmaN",
+	"m4cbN6QHi+WGgYBL2Jwtzv26anf8SRFYNuQD1bwNqLyanfl3Slb6N321uhdO9kvJTmOBYXf9dC5m22km",
+	"V/LSopk+VTcqajPIrbE//P9/PXr8f/nj3/uPvz/7HP279/Lx5z/6yf7Bd1//cy+5qaTy7TwN/W+ehts1",
+	"W26wsgZdE0pD1gYfXtFLQdU0Az48H+VFsc5mCcie7mnM4Aow7ynWCKYRN4O9jMyUyREXyYE3hZCXvd9P",
+	"RdZjQePkZQdbaNX3B0Dgr9w47oVVQ/yVK9MKScKQWH8/zh6ce8b9CGB/jpQeCywS9bFKYNa8fuPGsMP+",
+	"oXMoR1MrRaMtc/ek5Pr0qR9bizJ1S9S7Z8kDZLP6PQK5A5cxd9YSzCmfSmdf/ciAO+c8pdo849w3jQ4b",
+	"Tt4aB5LjfgOa6zyfzayag8JEreZWZkmzRdF4PtTKQFay5mbiDrnCfuYB+mJVWRP3mVZZNRQZWmG1G7DL",
+	"RLP9Hku7kFQXoJQRLAVIbztIO6pcjosF1Qm5yZ7xyoCvDYuQ7Zw8ov67IiDbIYm0q6PKagB7BiAARLwv",
+	"Y5yfNUEh92yWGz4oBGQqg66srQfiBeIxQZkQS6o0oTL0ZleWPZzWurJALO6Etrh+C9MN6xMIbTc78+DG",
+	"1VQDivufvFoRff3O0bWlV0v71Pm1tiGtUjeGH3z2KpH/xqj+CfVhlyVBmFyBLa0L8NMP7lKI3/jp2c7s",
+	"d2Pf7KNsUc9O9jRiseUZLmTlkNSxARfHD5/YV7T6B9o8lLg022hebOzG7Xka45/JT2nc2lzZmI/VSSZG",
+	"uczxdB/5VpJQ/TRHcEDj0RAw8cj+FcSR7KPKtCYn3z3J2pFeW6/T7pd781Ii1+jgjPZsyc+FWcpsqvE5",
+	"rajAvGQFH56bUPUMCOuuWHBJKyaoNRucoiDrpDaR0q1L8hPli9BiN3pQb1q476oXtbYRbsOduv1O/LMD",
+	"BzW4N9ft+lBfdrj//eHT/uEm80eU1WyjXYtYs44Ajvg6EgrqC7jdlxOxACdmpuxV2m3OoRaZkGXOi+Yw",
+	"2gm0v8tyE2igHYy1mt2S1eocOUQ9Rhkowp/juWYzrUokRrkMhKbJ5fmZVSzt9xbH/mBWyA8ARgFpMkZK",
+	"s0GVF1DuNFJ62pJ2fJLL81NobpfL6RtpWVIY8G2joEIn7DTaNbjEnQR+1emyaZ+8wlUziaPdxE0rAxVs",
+	"j50q4IGEbExiDLJtYsBJAcsicIoJnrFC2FPPJGBmEtifVRQK6Hs0GaIe3+s8h0ytXJ6n7QK1c2Fae821",
+	"HbhTl9ytxWldHnsNsA8wUUSGpImoDQAQLgZV8/ntN5vAbpdpR9lz9tW3kcAOQ1ojdQ8SUcVnkRtc0Eso",
+	"xQ1Z5K9R4XguflJ9icOt54aNuLb/mSlj8kHh7yhazdkQMhIHAqrsSsf+CSV3FDxj70YstfKdYm4oLxFV",
+	"mQnHZYbKEekjHIQglq3xcyGxX3lLUvudkfNrPq4vkdR+ZyvUCBuPIj6BuW4bcW7Ik0Th3uyD/AeGyLSa",
+	"E1Uess/WD1sHnDmr9FikFPIBklrot7/iWj0NyhqzyoGslq33cgavpjMCnE/TvvhSHk0U+u4Xc9CON+3N",
+	"tKP7U/kyt9XQLZ7MLpw69hZ4p4Sgf9PH/H3xNm4vFI2+xliJuZRJIlIAarMYBFiKubdTkZvACpSHzoKH",
+	"B3x47o7ckGUF2OSJC3bbd/18/J6C7fgqu6mvJ0PzJuX3rvoWb9PEuK+m9C37ES9lhkPGSEfvBD57Jf8E",
+	"qIXCKP8yyp27iErm7JVVqihUBtsbU1vm0NBETYku2OfF4oxlVosA4VUGCBqV5Bc8L+wlt80rQRPQHZxq",
+	"I85HKaaztMc+OrpH6nqJnLNDpTPkc1SOiMwhmCRkfmkw1Si9rwneAhJ87Pa/o1hXOKlrfTE47S3emHsA",
+	"a2G83LgN5yTpcycciogBr92jg4LjZGaXsARwJ0CZBlCKgs9M9MkooOxDnyJJtYf8fr8fVrRbkA8ejjY2",
+	"JUwPQbFlCJqJCXkioHjlAE+sNKRNDYSQjGdqVors78hTApDBy8Dgz/pPW11R0PauLunw8ltxR+Gw1m69",
+	"B+6Scgvbsjk3nYcd7u6x5C5VJbpE0jUx8bxcX7voJXM7knHs0hkcE6v4Sw7+0RMRx0dspHBMqWaG1E4u",
+	"x8lSwUPAiW5jZhazsyhhrwF+idRiB1bgw7WqcfUS/yc3DMOVHyfIrly8ZltuiY7lCc/6T0nog73zyERm",
+	"Wp13rtlpcA0Sv3ubppNSvS8OgA1KsrsF01hjuVJEEJwD4Ra/YOLLUBCOhRRzQniwhgH8K6BqT/OyXPUI",
+	"RBbENd39W8Rwze2flj5m+JkVXJbX6hF4/PmP/eT5YYMLwK7NWD2mD7H/H2A77Mw3sKVl0/9m2dyWh8Af",
+	"BJGrACP87uS/spH0RHyZKV1udCHYuwuAvORyvAQGuILrmDBVZPYuA0gyCZGSAGOFq7ezR78Uc/uQvwFh",
+	"T9hAjLn0ZGH0IRbrIDZO7YqAd4lxJRPGWcFNyRC+P79wXLEBiSaKzFjtkhvGB3CBtfaTVVQxDsGQm4jM",
+	"0J+KhGGjxVTVvB6B1oh6jIDt3MH8TP2IaEnt94UyZYTgDXQEfMqtjkMYV/s88oyz9P88xhV+/F6ZMvWY",
+	"yDBmNRqZyBM7zY3xmEQrv/+Rz0z4PaL9HPTpHUD0jFDV0WCmfAFZpRGctRFWx9LtH9DbG3IG3sLPr8kc",
+	"7vY4Qat2/wFgIm3xPITvtnge57XBoE+t9ixSklW7NVKcqZ8cM89MaBDnHkuH5iKNpVoV1VQaluLb0wR5",
+	"LeC/xPmRYjLbWZ7ZP2hvEkStkENlLwepgyXPDUtL8aXECCUw6z0/TIkycJBLrhdue/fYqfhSuli9mWnB",
+	"MzMRoiQUIYCdAveD0tOq4I5epCCQbj5TptRqNml1kNkf8rIFHRcmzR7Xsppatef+HpoLq/pWT1f74OML",
+	"roFvMCjKH6CR/z75+OH9XlL77PXJP/c+b+tiU8NSlI/JKKudiDSal3s4jQ1BgMbjcJQX3yjw8Fak5sjV",
+	"W4NmwwKMtUZwJwBaXsz5wlyV06HpZN0athugSsgNiLd4PPAOGEGoQRYjIKcB2j1heNtPg15ej+fNEQa8",
+	"hultfzGdlYtN4N6vlSxzWRG7X4qI0qk/WSGFAd2MQQlSskMqrW7BE5eo/hS9169igow+KanN3Okq+1NS",
+	"ogis7SAbUnsIlSyd89zqLftwodS5PcBShG5wP+uxn7zFAiEIoARasFyWQl9wLOS0rROWA2AOese+56NH",
+	"dyjB7O0/98SqdlUoIOJcpNipAL/3Q6VhZpS0fXD8JmgYPXPL660UaXUm3MtTcOcCf+raEEg70Pmf/JD9",
+	"BdzcpbKGH0gvkuCdnB6/Pfrp7N2blx9/+OHk7WkaYkFWloOMuXsimFkBwp5M2JlWQ2HFpsfelVSsM9Ni",
+	"KDIhhwIBosMRbVdXCkEc/8jelnIzTJtsQ3CQO4c6kH3iLcBV2ORQme9w8OEnS1KPDQ7EOMcQoG49cN1o",
+	"2yJS+/2Dw0bQ+SWDxo6lxg5G9wA3b3QfgG1tf5o6x4EwZVvfYJpabAFuhpElgH/Z925lCHyEPv5gu+YN",
+	"gQ/QJfzs89etQPO74/A/OHj9lTH9l5oDPCkClpLSC3VpcbxUKimA2JB0IWyo5s3SMizbQPN4+tFYOozh",
+	"TvCy1JT6PaQSuFkT8R9WFHZjH16SoKCJ5GvJPoSU0DUAxeBiIM9LbN5hugZ5HLiki3stBuQOO0SNAV+u",
+	"O37QsqmwuMn9tsGXqsfi2pz6u3JiQi9vx4sJTW/iWDZsbtUbOouyh0mgdLzkCSNH/oad1xnyA/KzRQHJ",
+	"1PAelHs4lVd2lAF7vL3CLr/InXuPwKuBdVT8VvHCXwbMKsnpUFWyTBgdHAmj0wTzoS6EJr4oKNXydwqP",
+	"KwahDkrooGbpaDLOL2pvkqYeknhknPWE+3YeGVIG7k+/KzVluUwcMWqcRQJXNI4XPGtVQLN/D7HjNjBv",
+	"DuLKs5o2gSQnnrlCDrHUG8j5nHOd4fFO9yN/q1kTLzzB9fp2Z1lOTsgUhMtmvLQCxTj775OPHwIzrk9b",
+	"m6pS6R6lrB1JxrXmCyYKhJ3MjaueYSkK4a/7n9MExdlhce3bF+XS8cSASLNzsUARMjMxzHnBhhOu+RBu",
+	"9NFbc8kyVQ0KwX6rFJijv7j77ygXRZYmMaMvy0sjihEhuZMpSyHA3BqJVg4dhy/jztaF3hq8mfGSPk1Y",
+	"avU8OAT26UYBhzJ80rdvrXstvRCDazJ9A0ZcRiXwKaE/CpxxMB1OZlyfz4pqzKai1PkQ8q1Kg4luCJUW",
+	"HiE6A9fV0hOd242dECxDTJ9qJxcWNuOLKKxBIG2trGGiyK54R4PTidRXuEx43QdS5FVYbudqPlFFzGw5",
+	"zYsij/Z284Uyl2VL9shBP7bHD/rwpzPJ97tcK44Ko7x+5j4SwVD9gxYCVaxGPvSUGzblktjwQBcrSmiL",
+	"FRpuEirBVEbItvHha5aXAofwYsNwdn9vILXaWmdvv/12b7DGy9F4rMUYQ62ymgoNucGiIG4vu3tv4/KA",
+	"tk3EJd1u05yAO9gVgsU/seJP0U6BvMqO25ywI+L0XQI+ePcGoRGRudeq5hqhdWUc0wemdfozzUcex/kF",
+	"7pplZnTby5PaiDYkaUACNhYjGiKDzk3oZ2tytQt67a1nZ92oKKH9+oTWmE7sKQbUmutUxA46gQ5sSu01",
+	"CA1Kesx2SXwpiewlRNzSv9FBbL+FWC6fzQTXjMsFoonkjvllHWPzb9uPZoMhJMGRsgPyyp3q2JoUNyjZ",
+	"jxTOgbhA/PDDvADi3q6PtIURsnNWmtV/pZDcGhFdMlPo2RhAw1qkPAZwqZDEuCmGckpN7VBqsIl1RRU0",
+	"hrsEcVH6efGrSZ98vmxVxDYVDUYYA9DslbEW/4BDCMTdOmNw3dLP3yMIwIzyLytFDkm/3w+T3KXOgR4G",
+	"V3QtT5b7vNhMzWVbfQLO1Y7qE/Dlt1GfQMNaK8UPuz6hdAvbaVdEqXckUE/+wH+srVB4k5uhQ9CoibdD",
+	"/vJSCtptnhfOc5VRoYC9g9IWMklg8qVH+CLK7k1YJi7yIWAKaPua4VAYrMVDFTrgbSVJbkdExUbObwSB",
+	"tqjzbeUSfqNs5wbCl7Ymjx80KyA3feRsw5eQ3wtWPaG0+6gYERMeYF5zOU4pqSEqbcJkP/DyYoImLxEz",
+	"r7UEgtr9VgLRVgLhFkaGGd1yx20AdPVNePTWyGSwf7YYDD+KcjcC278NFX1Pqh22U7kbihuO6I6/sTrh",
+	"vZpDpS7jKBssi5SyVKRLGisR2kSkvRIh6MhQicCH4IBoKEQoY+NicykCf/z751+xGOHx5z8Okqf7G2sR",
+	"cAS7rUXY1orpf7Nibq8WgdSl0lSIE+nMy9hCavaEzuJO+AWx2YN58fl44p22dhMpKchX32Ov3dPgLcFH",
+	"csN+F1rBWU9bnkwaLs+BmGPBUuANSROWQgK20izNtJrNRAbZi8NKayHj5L39Pl4snKEFOdsI13gkF5QP",
+	"6RqgtEs+oNtFyOssGrB4TtWMhrFJjWDIGaIUpYLW2GAB1xZ3OQr4Uj7t32rA3NWeI+ZXs99nsKg5ftbt",
+	"KuzvD/kYGdM2+2tKNdvr7Cja5ZHpZrpFIXiXaV3qIKHtYbp1An6qmvnNN1hA+paVtBoKLs7dJXw8avaE",
+	"YiltOgA3aElhGWHKfMp98NITidMZGuLjDvID1AXVK3LJ+r39/+UPXCIgmvKF3ZWuaKZpH566eM/SNuyw",
+	"XUK2YlTF61IWo48gn281cfFebaJXlVnQVLUdrPBtwgaVyX2F2APfQG6sPmh4ddfo+i1TOzYneZGxQlyI",
+	"gnLi4McrXkY4CEstoELOwL1fjYLTwK1bLR6EV368MNHJWCyw4MDFWY9W6w0wWhR48YFcLB9h0QHWBCAB",
+	"mCs3aCkhWNmnr7SaG9G2VVdlkSqlnDqYcTjaYap67OM0B7bHEfGcWS2IX7WckpVczlO+jgjJnYp8wNS+",
+	"B1HaFPdAgbsXgEAoNm6RrQmlhbiWXaohN6areQt4XI8MIIZeCMYLoa3BAclURlwI7cwNdiSpYKfIIQuL",
+	"y0C5R+5uqdhMq0EhppjSAW+jsJ8J2SfTXFbWtpcZsNm5ryd2R5YGa2chrOsAdyGJwlkDAPzlrUtoIkFY",
+	"ADMBI1sKwPL1mXBSxVWJ0CwZqLl2GSa5ZClAAAjTo4ZaKl9O3fzuUuRdGy3nGa7SbcZosAexvLoug8RO",
+	"BC+sBkLnQDeBfTLjpuwktdh4BAMHHKqJI8QkeX3rIOyRHsa4uqd+370gLrIxcCBkfGGCZw5NTsMmuX3D",
+	"wnmiPfWyFv/GNId8xFL3kJBAzwhnhhqNmoXoE68J0tpDA0cekijj0cPA3cZaKtXYkCxlR92cSnSwf/jd",
+	"4Yunzw+/u8WcotoMddkGDyvqA5vMbohNO23dzgJXcqcdddBnBddjK9djraoZWlcTVWTW0nJJxuRgYH/D",
+	"L/6GmXqoLj35qf1hLSqf0GWfbDqlV+JAzo0yqwZFbiZCJ1F5Jg+w1q4Nz3WOLUL+L0HNYRd/sUeJmQFw",
+	"hUH7L6HYSgbZ2BlmXxcLxqdQKTQR7G848r9F9ZDhy6WpsLMwFdxU2ue8QnUDJSPT3nPVoVBiBWWxoI5A",
+	"v8CR5tw3je7+n2H1tvX27/66hf1q2ZIgck6xImXYw75muW0DIUw78Cw35yR7dvWnYqqw/L6ZvGcLyy7i",
+	"8uu0qWPuv+umIv1n1JcdylpoZl0OSzTQu5THclGbo+0wdqPfXp6XtC4El8LmDwuwTVApNHrjOP3ReP9M",
+	"aP0X8TrtlH00tBSYo6i2QwcGUmeK87ywdyr4qSeRbDrt7q6g7UKbbdZk9ytQfmnxa2UijfbxGjbSd6Vx",
+	"nKWQJg63wRqGQTnRAC5ipeXo07s17CbXzUYaqfDGWP1tSfxdZQ8I83EbkflL7M1vEfoVPoFL6gF4sRhW",
+	"Oi8XIP/ROu69/PXz1+QPfPRnI7T7oFDjHL/9bH+tL9p97pBQJ13BCDybodmbqWE1Jb9+pYu9l3tP+Cx/",
+	"Yoczz+X4ycU+XKZoKMvv/oQXVsA7BjA6mZH7yE5JLuIEyABpunxB7oXN68JYyUZkVAeh5hlZucR1WEAD",
+	"M63Gmk/xc/D8RK24iqKGGjfMwET+8L8cvX7/13qOZsjKDG/D3zS87PX6MqCYcTLky4sL+230eh8ibyjI",
+	"C44w4CjkkrlipkeGWTUnnaJ08+s9SitvO/nHexo3FGHVlgs7FeAckXOzVAGycIEkcVFTKPWr7fxETsVm",
+	"52P0gv9Ch+JeczUl4viHeYN5rE0bXjMbsInEgE2UOjcJG+g88yKJTJc4okwUuZ0FHDhdZANgJMH6L0wp",
+	"prW1cp6aRnGoTKmmQrv0GCe5MAaQeyL/obpKuKtgRaVtLl5FSvZpWETPZ2n3QFGNc4kzQ2ICwAgO0JeX",
+	"9gQv82k8bx8vhNZ51rh079Xw3LgidzjzyQTGSfN7zhosjNI9S2wuJz8SXcCjBuGljY3ZzpfqXEisRAMF",
+	"SNsQwigDCCHV3zUGs2plp4SfJtYKYudiEQuP1cZLWxpqiltkD+oMWaHGTlwc28R8ovzszie8jF8JtYlf",
+	"4RSwqlLJx7WzfNvj9FnHp38S5UThUXfQ4ag7VeonLu2m23vWpUfv7LVH8gJ/8LTT4ftBzeEojam69/uH",
+	"L55999x9qGZCum+eP31x+PX/BQAA//8=",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

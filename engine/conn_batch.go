@@ -26,6 +26,7 @@ type Batch struct {
 	role      batchRole
 	touch     uint8              // the bit of Conn.touched that this round sets
 	spent     int                // the used part of the round's budget; see route_budget.go
+	derived   int                // input of the Deriver since chargeDeriver has read the clock
 	postponed fifo[func(*Batch)] // the publishers that wait for the next round
 	lane      *lane
 	peerLoad  *peerLoad // of the link whose broadcasts this round delivers, or nil
@@ -240,7 +241,7 @@ func (b *Batch) finish() {
 		b.sweep()
 	}
 	b.now, b.described, b.permit.cache = 0, nil, nil
-	b.spent = 0
+	b.spent, b.derived = 0, 0
 	b.touch = touchedByRound
 	if b.peerLoad != nil {
 		b.peerLoad.isDelivering.Store(false)

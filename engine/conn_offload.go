@@ -74,14 +74,14 @@ func (c *Conn) offloadHooks(b *Batch, p *packet.Publish, hooks []func(*Message) 
 	})
 }
 
-// postponeRouting repeats Conn.route for b.msg where Batch.place has put it.
-func (c *Conn) postponeRouting(b *Batch, p *packet.Publish, where placement) Next {
+// postponeRouting repeats step for b.msg where Batch.place has put it.
+func (c *Conn) postponeRouting(b *Batch, p *packet.Publish, where placement, step publishStep) Next {
 	b.counts[PublishesPostponed]++
 	again := c.setAside(b, p, func(c *Conn, b *Batch, p *packet.Publish, en *topicEntry) Next {
 		if p.QoS > 0 && !b.e.links.catchUp.mayAcknowledge() { // the routes have become uncertain during the wait
-			return c.offloadPublish(b, p, (*Conn).route)
+			return c.offloadPublish(b, p, step)
 		}
-		return c.route(b, p, en)
+		return step(c, b, p, en)
 	})
 	if pace := &b.e.links.pace; where == afterPeers {
 		return c.offloadAfter(func(ctx context.Context) { _ = pace.await(ctx, c) }, again) // route asks again

@@ -142,7 +142,7 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 func (c *Conn) route(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	if !b.isSmall(en) || b.spent >= roundBudget {
 		if where := b.place(en, c); where != publishNow && !b.derivation.offloaded {
-			return c.postponeRouting(b, p, where)
+			return c.postponeRouting(b, p, where, (*Conn).route)
 		}
 	}
 	if m := &b.msg; p.QoS == 0 {

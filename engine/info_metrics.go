@@ -100,7 +100,7 @@ const (
 	RetainedIncomplete       // catch-ups that ended without all retained messages of another node
 	OrderAbandoned           // times that the order of messages was given up, because earlier ones were held up for too long
 	TakeoversForced          // takeovers that dropped the blocked input of the old connection
-	PublishesPostponed       // times that a publisher had to wait because its messages have many receivers
+	PublishesPostponed       // times that a publisher had to wait because its messages have many receivers, or rules are busy
 	RetainedUntracked        // outdated retained values that were sent while too many others awaited their correction
 	InputDropped             // messages that were read, and dropped because the engine ended their publisher's connection
 	MessagesWithheld         // deliveries whose topic an access rule hides from the subscriber; not in MessagesDropped

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"sync"
+	"time"
 )
 
 // A few bytes of input can cause millions of deliveries, so a round also has a budget of deliveries. Batch.place applies it before a message
@@ -27,6 +28,11 @@ const (
 	roundBudget = 32 << 10 * costStored
 	// laneBudget is larger, because it has to combine several broadcasts in each write to a subscriber.
 	laneBudget = 8 * roundBudget
+
+	// deriverTime is the length of a round after which validations and rules wait for the next one.
+	deriverTime = 10 * time.Millisecond
+	// deriverStride is their input between two readings of the clock, in bytes. A message counts with an eighth of it more.
+	deriverStride = 2 << 10
 )
 
 // batchRole says what else the goroutine of a Batch has to do.
@@ -112,6 +118,17 @@ func (b *Batch) charge(k *fanout, en *topicEntry, receivers int) {
 	}
 	if b.peerLoad != nil && receivers >= minAudience {
 		b.peerLoad.noteDelivered(b)
+	}
+}
+
+// chargeDeriver counts a message that the Deriver or Validator has just seen. Each of their calls is short, but a round can have thousands,
+// and only the clock knows what they cost.
+func (b *Batch) chargeDeriver(m *Message) {
+	if b.derived += len(m.Payload) + deriverStride/8; b.derived < deriverStride {
+		return
+	}
+	if b.derived = 0; b.role == eventLoop && b.e.time()-b.now > int64(deriverTime) {
+		b.spent = max(b.spent, roundBudget)
 	}
 }
 

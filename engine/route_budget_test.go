@@ -182,3 +182,79 @@ func TestHookMayRetainOnItsOwnTopic(t *testing.T) {
 		}
 	})
 }
+
+// busyDeriver takes a millisecond for each message, either in its validation or in its rule.
+type busyDeriver struct {
+	w           *world
+	isValidator bool
+	invalid     *InvalidPayload
+	calls       int
+}
+
+func (*busyDeriver) Match(name string) any {
+	if name == "checked" {
+		return true
+	}
+	return nil
+}
+
+func (d *busyDeriver) work(isDue bool) {
+	if isDue {
+		d.calls++
+		d.w.Clock.now.Add(int64(time.Millisecond))
+	}
+}
+
+func (d *busyDeriver) Derive(*Derivation, *Message, any) error {
+	d.work(!d.isValidator)
+	return nil
+}
+
+func (d *busyDeriver) Validate(m *Message, _ bool) (*InvalidPayload, bool) {
+	if m.Topic != "checked" {
+		return nil, false
+	}
+	d.work(d.isValidator)
+	return d.invalid, false
+}
+
+func TestRoundHasBudgetOfTimeForRules(t *testing.T) {
+	const publishers, messages = 100, 20
+	for name, d := range map[string]*busyDeriver{"rule": {}, "valid": {isValidator: true}, "invalid": {isValidator: true, invalid: &InvalidPayload{}}} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			d.w = w
+			w.e.SetDeriver(d)
+			l, bystander := w.newLoop(), w.connect(packet.V311, "bystander")
+			var all []*client
+			var burst []packet.Packet
+			for i := range publishers {
+				all = append(all, w.connect(packet.V311, fmt.Sprint("publisher", i)))
+			}
+			for i := range messages {
+				burst = append(burst, pub("checked", "x", 1, uint16(i+1)))
+			}
+			for _, p := range all {
+				l.feed(p, burst...)
+			}
+			for more, before := true, 0; more; before = d.calls {
+				l.feed(bystander, pub("other", "", 1, 1))
+				more = l.FlushRound()
+				bystander.fetch(packet.TypePuback)
+				if n := d.calls - before; n > 40 {
+					t.Fatalf("a round has taken %d ms", n)
+				}
+			}
+			for _, p := range all {
+				for i := range messages {
+					if m := p.fetch(packet.TypePuback); int(m.PacketID) != i+1 {
+						t.Fatalf("got %s, want PUBACK %d", show(m), i+1)
+					}
+				}
+			}
+			if d.calls != publishers*messages {
+				t.Errorf("got %d calls, want one for each of %d messages", d.calls, publishers*messages)
+			}
+		})
+	}
+}

@@ -66,7 +66,14 @@ func (c *Conn) screenAndRoute(b *Batch, p *packet.Publish, en *topicEntry) Next 
 	h, m := b.e.hooks.Load(), &b.msg
 	m.Inside = c.l.outbox != nil
 	if h.validator != nil && b.derives(en) {
-		switch invalid, slow := orWaiting(h.validator, b.derivation.mayWait).Validate(m, !b.derivation.offloaded); {
+		if b.role == eventLoop && !b.hasBudget() {
+			return c.postponeRouting(b, p, inNextRound, (*Conn).screenAndRoute)
+		}
+		invalid, slow := orWaiting(h.validator, b.derivation.mayWait).Validate(m, !b.derivation.offloaded)
+		if slow || invalid != nil { // any other message goes on to Batch.derive
+			b.chargeDeriver(m)
+		}
+		switch {
 		case slow:
 			return c.offloadPublish(b, p, (*Conn).screenAndRoute)
 		case b.derivation.isOrphaned():

@@ -70,7 +70,7 @@ var engineCounters = []struct {
 	{engine.RetainedIncomplete, "retained_incomplete", "Times this node became ready without all retained messages of another node, as with a full store."},
 	{engine.TakeoversForced, "takeovers_forced", "Reconnects that dropped unacknowledged input of the previous connection, because it was still blocked after five seconds."},
 	{engine.InputDropped, "input_dropped", "Unacknowledged messages that were read and then dropped, because the node ended their publisher's connection."},
-	{engine.PublishesPostponed, "publishes_postponed", "Times a publisher was paused so that other clients could be served, because its messages have many receivers."},
+	{engine.PublishesPostponed, "publishes_postponed", "Times a publisher was paused so that other clients could be served, because its messages have many receivers, or rules and validations are busy."},
 	{engine.RetainedUntracked, "retained_untracked", "Outdated retained values that get no correction, because too many others await theirs."},
 	{engine.OrderAbandoned, "order_abandoned", "Times this node let messages overtake earlier ones that were held up for too long."},
 }

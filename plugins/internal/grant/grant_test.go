@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestRules has access rules in both forms, and some that nobody can hold a client against.

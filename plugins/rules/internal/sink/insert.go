@@ -38,10 +38,11 @@ func (in insert) timestampAdvice() string {
 // insert is the INSERT or REPLACE of a statement, as far as its text shows it.
 type insert struct {
 	isMySQL bool
-	table   string   // as written; "" if the statement has no INSERT
-	columns []string // nil if the statement does not list them
-	values  []tokens // the expression for each column; nil if they cannot be told apart, as in SELECT * FROM (...)
-	source  string   // the text that yields the rows, including any WITH clause
+	table   string     // as written; "" if the statement has no INSERT
+	columns []string   // nil if the statement does not list them
+	values  []tokens   // the expression for each column; nil if they cannot be told apart, as in SELECT * FROM (...)
+	rows    [][]tokens // the expressions of each row, as far as their columns are known; unlike values, they may name columns of a subquery
+	source  string     // the text that yields the rows, including any WITH clause
 
 	handlesConflicts bool
 	conflictTarget   []string // the names in the conflict target, which may be that of a constraint; nil for any key
@@ -163,7 +164,9 @@ func (s *statement) parseInsert() (in insert) {
 		}
 	}
 	in.source = all[:start].String() + " " + source.String()
-	switch source = source[source.find("values", "value", "set", "select", "with"):]; {
+	source = source[source.find("values", "value", "set", "select", "with"):]
+	in.rows = source.listRows()
+	switch {
 	case start > 0: // the values may come from the WITH clause
 	case source.startsWith("values"), source.startsWith("value"):
 		if row, more := source[1:].cutList(); len(more) == 0 || more.startsWith("as") {
@@ -175,10 +178,38 @@ func (s *statement) parseInsert() (in insert) {
 				in.columns, in.values = append(in.columns, identifier(assignment[0].Text)), append(in.values, assignment[2:])
 			}
 		}
+		in.rows = [][]tokens{in.values}
 	case source.startsWith("select") && source.find("from", "union") == len(source):
 		in.values = source[1:source.find("where")].items()
 	}
 	return in
+}
+
+// listRows returns the expressions of each row after VALUES, or of each SELECT of a union. A list ends before a *, whose width is unknown.
+func (t tokens) listRows() (rows [][]tokens) {
+	if t.startsWith("values") || t.startsWith("value") {
+		for _, item := range t[1:].items() {
+			row, _ := item[item.find("("):].cutList()
+			rows = append(rows, row.items())
+		}
+		return rows
+	}
+	for t = t[t.find("select"):]; t.startsWith("select"); t = t[t.find("select"):] {
+		if t = t[1:]; t.startsWith("distinct") || t.startsWith("all") {
+			t = t[1:]
+		}
+		if t.startsWith("*", "from", "(") {
+			subquery, _ := t[2:].cutList()
+			rows = append(rows, subquery.listRows()...)
+			continue
+		}
+		row := t[:t.find("from", "where", "union", "order", "limit")].items()
+		if i := slices.IndexFunc(row, func(x tokens) bool { return len(x) > 0 && x[len(x)-1].Word == "*" }); i >= 0 {
+			row = row[:i]
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // expression returns what fills a column, whose position in the table counts from 0. It is "" if the column gets its default.

@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"strings"
-
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
 // mysqlSchema is the schema that a parameter names, or the default one if it is empty.
@@ -20,10 +19,9 @@ func (db *mySQL) inspect(ctx context.Context) (found risk) {
 	}
 	schema, object := strings.Join(name[:len(name)-1], ""), name[len(name)-1]
 	if table, err := db.readTable(ctx, schema, object); err == nil {
-		in := db.parseInsert()
 		db.markJSONColumns(ctx, schema, object, table)
-		db.columns = db.findParameterColumns(in, table)
-		if in.table != "" {
+		db.columns = db.findParameterColumns(table)
+		if in := db.parseInsert(); in.table != "" {
 			found = in.findTimeInKey(table.keys)
 		}
 	}
@@ -90,29 +88,33 @@ func (db *mySQL) markJSONColumns(ctx context.Context, schema, name string, table
 
 // findParameterColumns returns, by their positions, the columns of the parameters that are the whole value of one, either in the list of
 // an INSERT or as in "name = ${value}".
-func (s *statement) findParameterColumns(in insert, table mysqlTable) map[int]mysqlColumn {
-	found := map[int]mysqlColumn{}
-	all, n := s.tokens(), 0
+func (s *statement) findParameterColumns(table mysqlTable) map[int]mysqlColumn {
+	// In this copy, each parameter has its own name, by which it is found again in the parts of the INSERT.
+	named, positions := statement{dialect: s.dialect, pieces: s.tokens()}, map[string]int{}
+	found, all := map[int]mysqlColumn{}, named.pieces
 	for i, p := range all {
 		if p.Parameter == "" {
 			continue
 		}
-		endsValue := i+1 == len(all) || slices.Contains([]string{",", "where", "and", "on"}, all[i+1].Word)
+		n := len(positions)
+		all[i].Parameter = strconv.Itoa(n)
+		positions[all[i].Parameter] = n
+		endsValue := i+1 == len(all) || slices.Contains([]string{",", ")", "where", "and", "or", "on", "order", "limit"}, all[i+1].Word)
 		if i >= 2 && all[i-1].Word == "=" && endsValue {
 			found[n] = table.types[identifier(all[i-2].Text)]
 		}
-		n++
 	}
-	columns := in.columns
-	if columns == nil {
-		columns = table.columns
+	in := named.parseInsert()
+	if in.columns == nil {
+		in.columns = table.columns
 	}
-	n = 0 // no parameter precedes the values
-	for i, value := range in.values[:min(len(in.values), len(columns))] {
-		if len(value) == 1 && value[0].Parameter != "" {
-			found[n] = table.types[columns[i]]
+	for _, row := range in.rows {
+		for i, value := range row[:min(len(row), len(in.columns))] {
+			hasAlias := len(value) == 2 || len(value) == 3 && value[1].Word == "as"
+			if (len(value) == 1 || hasAlias) && value[0].Parameter != "" {
+				found[positions[value[0].Parameter]] = table.types[in.columns[i]]
+			}
 		}
-		n += len(slices.DeleteFunc(slices.Clone(value), func(p placeholder.SQLPiece) bool { return p.Parameter == "" }))
 	}
 	return found
 }

@@ -237,7 +237,17 @@ func TestColumnsOfMySQL(t *testing.T) {
 				db.Exec("DROP TABLE IF EXISTS t", "CREATE TABLE t (v "+column+")")
 				return start(t, Settings{"type": "mysql", "url": "mysql://mqtt:public@" + db.Addr + "/mqtt", "sql": sql})
 			}
-			for _, c := range []struct{ column, value, want string }{ // an empty want stands for a dead letter
+			check := func(t *testing.T, sql, column, value, want string) { // an empty want stands for a dead letter
+				h, row := open(t, column, sql), rowOf(t, `{"v":`+value+"}")
+				row.JSON = JSONColumns(nil)
+				if testkit.Must(t, h.putRow(row)); want == "" {
+					h.wantDeadLetters("")
+				} else {
+					h.wantDeadLetters()
+				}
+				wantResult(t, db, "SELECT coalesce(max(concat(v)), '') FROM t", want)
+			}
+			for _, c := range []struct{ column, value, want string }{
 				{"enum('0','1')", "1", "1"},
 				{"enum('false','true')", "true", "true"},
 				{"enum('OFF','ON')", "true", ""},
@@ -250,15 +260,17 @@ func TestColumnsOfMySQL(t *testing.T) {
 				{"char(4)", "3.14159", ""},
 				{"text CHARACTER SET utf8mb3", `"😀"`, ""},
 			} {
-				t.Run(c.value+" in "+c.column, func(t *testing.T) {
-					h := open(t, c.column, "INSERT INTO t VALUES (${v})")
-					if h.put(`{"v":` + c.value + "}"); c.want == "" {
-						h.wantDeadLetters("")
-					} else {
-						h.wantDeadLetters()
-					}
-					wantResult(t, db, "SELECT coalesce(max(concat(v)), '') FROM t", c.want)
-				})
+				t.Run(c.value+" in "+c.column, func(t *testing.T) { check(t, "INSERT INTO t VALUES (${v})", c.column, c.value, c.want) })
+			}
+			for _, sql := range []string{
+				"INSERT INTO t (v) SELECT ${v} FROM DUAL WHERE NOT EXISTS (SELECT 1 FROM t WHERE v = ${v})",
+				"INSERT INTO t SELECT * FROM (SELECT ${v} AS v) AS new",
+			} {
+				for _, c := range []struct{ column, value, want string }{
+					{"enum('5','2','x')", "3", ""}, {"enum('2','5')", "2", "2"}, {"json", "true", "true"}, {"json", `"123"`, `"123"`},
+				} {
+					t.Run(c.value+" in "+c.column+" with "+sql, func(t *testing.T) { check(t, sql, c.column, c.value, c.want) })
+				}
 			}
 			t.Run("collation of the server", func(t *testing.T) {
 				h := open(t, "text", "UPDATE t SET v = 'found' WHERE v = CAST(${v} AS CHAR)")

@@ -544,7 +544,7 @@ func TestDocumentsKeepTheirStructure(t *testing.T) {
 		{"topic", "topic/in", func(s sample) bool {
 			return s.value == "null" || strings.ContainsAny(s.value, "+#") || hasRune(s, unicode.IsControl) || largeExponent.MatchString(s.value)
 		}, func(s sample, m *packet.Publish) bool {
-			return s.isText(strings.TrimPrefix(string(m.Topic), "topic/out/")) && !bytes.ContainsAny(m.Topic, "+#\x00")
+			return s.isText(strings.TrimPrefix(string(m.Topic), "topic/out/")) && !bytes.ContainsAny(m.Topic, "+#") && !bytes.ContainsFunc(m.Topic, unicode.IsControl)
 		}},
 		{"lua", "lua/out", func(s sample) bool { return strings.Contains(s.value, "1e400") }, func(s sample, m *packet.Publish) bool {
 			want := exactly(string(s.payload)).(map[string]any)

@@ -1,7 +1,6 @@
 package rulesql
 
 import (
-	"fmt"
 	"strconv"
 )
 
@@ -68,7 +67,9 @@ func (p *parser) comparison() expr {
 	if op, ok := comparisons[p.token.text]; ok && p.token.kind == tokenSymbol {
 		p.next()
 		right := p.sum()
-		return &comparison{op: op, left: x, right: right, text: p.text[start:p.consumed]}
+		c := &comparison{op: op, left: x, right: right, text: p.text[start:p.consumed]}
+		p.checkNull(c)
+		return c
 	}
 	if !p.is("IN") && !p.is("NOT") {
 		return x
@@ -246,6 +247,7 @@ func (p *parser) call(name token) expr {
 	if n := len(c.args); n < f.least || n > f.most {
 		p.failAt(name.start, "%s takes %s, not %d", name.text, f.describeArity(), n)
 	}
+	p.checkPosition(c, p.text[name.start:p.consumed])
 	p.s.UsesJQ = p.s.UsesJQ || name.text == "jq"
 	if name.text == "schema_decode" || name.text == "schema_check" {
 		p.s.addSchemaUse(c.args)
@@ -278,23 +280,6 @@ func (p *parser) path(root token) *path {
 	}
 	x.text = p.text[root.start:p.consumed]
 	return x
-}
-
-// checkIndexes records the indexes of a path that can never select a value. They are no errors, because EMQX accepts them.
-func (p *parser) checkIndexes(x *path) {
-	for _, s := range x.steps {
-		var advice string
-		switch index, _ := s.index.(*constant); {
-		case index == nil:
-		case index.Kind() == String:
-			advice = fmt.Sprintf("an index must be a number, so write .'%s' to select that field", index.Str())
-		case index.Kind() == Int && index.Int() == 0:
-			advice = "positions start at 1, so write [1] for the first element, [2] for the second, and so on"
-		}
-		if advice != "" {
-			p.s.Mistakes = append(p.s.Mistakes, x.text+" never has a value: "+advice)
-		}
-	}
 }
 
 // index parses an index or a slice after its opening bracket.

@@ -40,7 +40,7 @@ type Statement struct {
 	// QuotedNames has those of Reads that are in double quotes, and are neither a column nor a field of an event. Each was probably meant
 	// as a string.
 	QuotedNames []string
-	// Mistakes describes the indexes that never select a value, each with the right spelling.
+	// Mistakes describes the expressions that can never work, each with the right spelling.
 	Mistakes []string
 
 	columns, do   []column

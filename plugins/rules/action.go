@@ -60,9 +60,9 @@ type republisher struct {
 	properties     []property
 
 	// The remaining fields are unset in a rule of EMQ or EMQX, which inserts values as they are, and "undefined" for a missing one.
-	needsTopicValues bool
-	document         *sink.Document // replaces payload if that is JSON or XML
-	jsonColumns      string         // see sink.Row.JSON
+	checksTopicValues bool
+	document          *sink.Document // replaces payload if that is JSON or XML
+	jsonColumns       string         // see sink.Row.JSON
 }
 
 type property struct {
@@ -79,7 +79,7 @@ const maxRepublished = 64 << 20
 func newRepublisher(r *rule, a Action) (*republisher, error) {
 	p := &republisher{topic: rulesql.ParseTemplate(a.Topic), payload: rulesql.ParseTemplate(cmp.Or(a.Payload, "${.}"))}
 	if !r.UndefinedAsText {
-		p.needsTopicValues, p.document, p.jsonColumns = true, sink.ParseDocument(a.Payload), r.jsonColumns
+		p.checksTopicValues, p.document, p.jsonColumns = true, sink.ParseDocument(a.Payload), r.jsonColumns
 	}
 	if example := p.topic.Render(rulesql.Row{}); !validTopic(example) {
 		return nil, fmt.Errorf("%.140q is not a valid topic: it must not be empty or contain + or #", a.Topic)
@@ -124,7 +124,7 @@ func staysInTenant(from *engine.Message, to string) bool {
 
 // message builds the message for a row.
 func (p *republisher) message(in *input, row rulesql.Row) (*engine.Message, error) {
-	if p.needsTopicValues {
+	if p.checksTopicValues {
 		if name := findMissing(p.topic, row); name != "" {
 			return nil, fmt.Errorf("${%s} in the topic has no value", name)
 		}
@@ -142,7 +142,17 @@ func (p *republisher) message(in *input, row rulesql.Row) (*engine.Message, erro
 	case len(m.Payload) > maxRepublished:
 		return nil, fmt.Errorf("the payload is larger than %d MB", maxRepublished>>20)
 	}
+	if err := p.checkTopic(m.Topic, p.topic); err != nil {
+		return nil, err
+	}
 	return m, p.setOptions(m, cmp.Or(in.m, &engine.Message{}), row)
+}
+
+func (p *republisher) checkTopic(name string, t *rulesql.Template) error {
+	if !p.checksTopicValues {
+		return nil
+	}
+	return sink.CheckTopic(name, t.Parts())
 }
 
 func (p *republisher) renderPayload(row rulesql.Row) ([]byte, error) {
@@ -190,8 +200,14 @@ func (p *republisher) setOptions(m, received *engine.Message, row rulesql.Row) (
 		}
 	}
 	for _, x := range p.properties {
-		if text := render(x.template, row); text != "" && !propertySetters[x.name](m, text) {
+		text := render(x.template, row)
+		if text != "" && !propertySetters[x.name](m, text) {
 			return fmt.Errorf("%.40q is not a valid value of the property %s", text, x.name)
+		}
+		if x.name == "Response-Topic" {
+			if err := p.checkTopic(text, x.template); err != nil {
+				return err
+			}
 		}
 	}
 	if p.copyUser {

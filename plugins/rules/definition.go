@@ -172,13 +172,13 @@ func CheckSink(s Sink) error {
 	return sink.Check(s.Settings)
 }
 
-// Warning describes the parts of a valid rule's statement that can never work, or returns "".
+// Warning describes the parts of a valid rule that can never work, or returns "".
 func (r Rule) Warning() string {
 	compiled, err := compile(r)
 	if err != nil {
 		return ""
 	}
-	return strings.Join(compiled.statementWarnings(), "; ")
+	return strings.Join(compiled.listMistakes(), "; ")
 }
 
 // Filters returns the topic filters of the messages on which a rule runs. It returns nil if the rule runs only on events,

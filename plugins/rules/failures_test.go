@@ -75,6 +75,44 @@ func TestMissingValueInATopic(t *testing.T) {
 	b.sub.Want("out/undefined/door", "x")
 }
 
+func TestControlCharacterInATopic(t *testing.T) {
+	b := start(t)
+	inTopic := Action{Type: ActionRepublish, Topic: "out/${name}", Payload: "x"}
+	inResponseTopic := Action{Type: ActionRepublish, Topic: "out/r", Payload: "x", Properties: map[string]string{"Response-Topic": "re/${name}"}}
+	r := Rule{Name: "r", Dialect: 5, SQL: `SELECT payload.name AS name FROM "in"`, Actions: []Action{inTopic, inResponseTopic, {Type: ActionRepublish, Topic: "out/end", Payload: "x"}}}
+	b.store(r)
+	unsafe := []string{`\n`, `\t`, `\u001f`, `\u007f`, `\u009f`, `\ufdd0`, `\uffff`, `\ud83f\udffe`}
+	for _, c := range unsafe {
+		b.pub.Publish("in", `{"name":"pump1`+c+`"}`, false)
+		b.sub.Want("out/end", "x")
+	}
+	if got := b.stats("r").Actions; got[0].Failed != int64(len(unsafe)) || got[1].Failed != int64(len(unsafe)) {
+		t.Errorf("got %+v, want %d failures of the first two actions", got, len(unsafe))
+	}
+
+	r.Actions = []Action{{Type: ActionRepublish, Topic: "out/\t${name}", Payload: "x"}}
+	b.store(r)
+	b.pub.Publish("in", `{"name":"é \u00a0\ufffd😀"}`, false)
+	b.sub.Want("out/\té \u00a0\ufffd😀", "x")
+
+	r.UndefinedAsText, r.Actions = true, []Action{inTopic}
+	b.store(r)
+	b.pub.Publish("in", `{"name":"pump1\n"}`, false)
+	b.sub.Want("out/pump1\n", "x")
+}
+
+func TestPayloadThatCannotBeJSON(t *testing.T) {
+	for payload, warns := range map[string]bool{
+		`{"a": "${a}",}`: true, " [ {\n\"a\": ${a} ]": true,
+		`{"a": "${a}"}`: false, `{"a": ${a}}`: false, `{${a}} is hot`: false, `["${a}"] is hot`: false, "": false,
+	} {
+		r := Rule{Name: "r", Dialect: 5, SQL: `SELECT payload.a AS a FROM "in"`, Actions: []Action{{Type: ActionRepublish, Topic: "out", Payload: payload}}}
+		if got := r.Warning(); strings.Contains(got, "cannot be valid JSON") != warns {
+			t.Errorf("%s: got the warning %q", payload, got)
+		}
+	}
+}
+
 func TestPartialRetrySurvivesItsTopic(t *testing.T) {
 	few, many := &partialRetry{6, []int{1, 4}}, &partialRetry{9999, make([]int, maxFailedSteps+1)}
 	for step := range 6 {
@@ -115,14 +153,25 @@ func TestDefaultDeadLettersInTheFile(t *testing.T) {
 func TestStatementsThatCanNeverWork(t *testing.T) {
 	b := start(t)
 	for sql, want := range map[string]string{
-		`SELECT * FROM "t" WHERE payload.state = "ON"`:                            `write 'ON' for a string`,
-		`SELECT payload.pos[0] AS lat FROM "t"`:                                   "write [1] for the first element",
-		`SELECT payload['DS18B20-1'].Temperature AS t FROM "t"`:                   `write .'DS18B20-1'`,
-		`SELECT payload.a AS "my a" FROM "t" WHERE "my a" = "clientid"`:           "",
-		`SELECT payload.pos[1], payload.pos[-1], payload."a-b" FROM "t"`:          "",
-		`FOREACH payload.all AS e DO "e", payload.names[e] AS name FROM "t"`:      "",
-		`SELECT "server" FROM "$bridges/mqtt:s" WHERE payload.state = 'ON'`:       "",
-		`SELECT "reason" FROM "t", "$events/client_disconnected" WHERE "qos" > 0`: "",
+		`SELECT * FROM "t" WHERE payload.state = "ON"`:                             `write 'ON' for a string`,
+		`SELECT payload.pos[0] AS lat FROM "t"`:                                    "write [1] for the first element",
+		`SELECT payload['DS18B20-1'].Temperature AS t FROM "t"`:                    `write .'DS18B20-1'`,
+		`SELECT * FROM "t" WHERE payload.x = null`:                                 "is_null_var",
+		`SELECT * FROM "t" WHERE NULL <> payload.x`:                                "is_not_null_var",
+		`SELECT nth(0, payload.a) AS a FROM "t"`:                                   "nth(0, payload.a) always fails",
+		`SELECT topic(0) AS a FROM "t"`:                                            "positions start at 1",
+		`SELECT sublist(0, 2, payload.a) AS a FROM "t"`:                            "positions start at 1",
+		`SELECT payload.pos[0..1] AS a FROM "t"`:                                   "positions start at 1",
+		`SELECT payload["a"] AS a FROM "t"`:                                        "write .'a'",
+		`SELECT null AS a, payload.list["i"] AS b FROM "t" WHERE payload.null = 1`: "",
+		`SELECT payload.a AS null FROM "t" WHERE payload.b = null`:                 "",
+		`SELECT 1 AS payload.i, payload[i] AS a FROM "t"`:                          "",
+		`SELECT nth(1, a), topic(), topic(1), sublist(0, a), a[1..-1] FROM "t"`:    "",
+		`SELECT payload.a AS "my a" FROM "t" WHERE "my a" = "clientid"`:            "",
+		`SELECT payload.pos[1], payload.pos[-1], payload."a-b" FROM "t"`:           "",
+		`FOREACH payload.all AS e DO "e", payload.names[e] AS name FROM "t"`:       "",
+		`SELECT "server" FROM "$bridges/mqtt:s" WHERE payload.state = 'ON'`:        "",
+		`SELECT "reason" FROM "t", "$events/client_disconnected" WHERE "qos" > 0`:  "",
 	} {
 		b.store(Rule{Name: "r", Dialect: 5, SQL: sql})
 		r, _ := b.engine().Rule("r")

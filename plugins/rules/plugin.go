@@ -302,7 +302,7 @@ func (e *Engine) prepare(def Rule) *rule {
 		return &rule{Rule: def, broken: err, stats: new(stats)}
 	}
 	if !r.Disabled {
-		for _, text := range r.statementWarnings() {
+		for _, text := range r.listMistakes() {
 			e.env.Logger.Warn("part of a rule can never work", "rule", r.Name, "reason", text)
 		}
 	}

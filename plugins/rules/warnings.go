@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
 )
@@ -65,7 +66,7 @@ func (s *ruleSet) warningsOf(r *rule) (warnings []string) {
 	if r.statement == nil {
 		return warnings
 	}
-	warnings = append(warnings, r.statementWarnings()...)
+	warnings = append(warnings, r.listMistakes()...)
 	for _, used := range r.statement.Schemas {
 		if err := s.checkUse(used); err != nil {
 			warnings = append(warnings, "the statement fails: "+err.Error())
@@ -74,8 +75,11 @@ func (s *ruleSet) warningsOf(r *rule) (warnings []string) {
 	return warnings
 }
 
-// statementWarnings describes the parts of the statement that can never work.
-func (r *rule) statementWarnings() (warnings []string) {
+// startOfObject matches a template that is meant to be a JSON object, or an array of them.
+var startOfObject = lazyregexp.New(`^[\s\[]*\{\s*"`)
+
+// listMistakes describes the parts of the statement and of the actions that can never work.
+func (r *rule) listMistakes() (warnings []string) {
 	s := r.statement
 	if len(s.AbsentEvents) > 0 {
 		warnings = append(warnings, "the rule runs without these events, which Lacewing does not have: "+strings.Join(s.AbsentEvents, ", "))
@@ -88,6 +92,11 @@ func (r *rule) statementWarnings() (warnings []string) {
 	}
 	for _, text := range s.Mistakes {
 		warnings = append(warnings, shorten(text))
+	}
+	for _, a := range r.actions {
+		if a.republish != nil && !r.UndefinedAsText && a.republish.document == nil && startOfObject().MatchString(a.Payload) {
+			warnings = append(warnings, fmt.Sprintf("the payload %.80q cannot be valid JSON, so its values are not escaped: check its commas, quotes and brackets", a.Payload))
+		}
 	}
 	warnings = slices.Compact(warnings)
 	return warnings[:min(len(warnings), maxWarnings)]

@@ -47,6 +47,11 @@ func (t *mqttTarget) message(r *queuedRow) (*packet.Publish, error) {
 	if !topic.ValidName(name) || len(name) > packet.MaxString || !packet.ValidString(name) {
 		return nil, fmt.Errorf("topic: %.100q is not a valid topic name", name)
 	}
+	if !t.likeEMQX && !r.UndefinedAsText {
+		if err := CheckTopic(string(name), t.topic); err != nil {
+			return nil, err
+		}
+	}
 	if err := cmp.Or(qosErr, retainErr, t.payload.check(r)); err != nil {
 		return nil, err
 	}

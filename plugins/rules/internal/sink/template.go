@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"encoding/xml"
+	"fmt"
 	"io"
 	"net/url"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 )
@@ -53,6 +55,18 @@ func (t template) check(r *queuedRow, needText bool) error {
 		}
 		if err := p.Check(r.value(p), needText); err != nil {
 			return unfit{err}
+		}
+	}
+	return nil
+}
+
+// CheckTopic returns an error if a value has put a control character or a noncharacter into the topic name that parts have yielded.
+// MQTT 5 section 1.5.4 lets a subscriber disconnect over one, and it would get a queued message again after each reconnect.
+func CheckTopic(name string, parts []rulesql.Part) error {
+	for _, c := range name {
+		isUnsafe := unicode.IsControl(c) || c >= 0xFDD0 && unicode.Is(unicode.Noncharacter_Code_Point, c)
+		if isUnsafe && !slices.ContainsFunc(parts, func(p rulesql.Part) bool { return strings.ContainsRune(p.Literal, c) }) {
+			return fmt.Errorf("the topic %.140q contains %U, which makes some subscribers disconnect: remove it with trim or regex_replace", name, c)
 		}
 	}
 	return nil

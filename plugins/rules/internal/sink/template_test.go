@@ -10,7 +10,7 @@ func TestTemplatesAreEscapedAsMeant(t *testing.T) {
 		return valid("http", "header.1", "Content-Type: Text/Plain; charset=utf-8", "body", body)
 	}
 	slashes := func(path string) Settings { return valid("http", "path", path, KeepSlashes, "on") }
-	row := rowOf(t, `{"id":"a\"<b","n":71,"topic":"a/x y/?z#","up":"a/../../admin","root":"/"}`)
+	row := rowOf(t, `{"id":"a\"<b","n":71,"topic":"a/x y/?z#","up":"a/../../admin","root":"/","line":"p\n"}`)
 	for _, c := range []struct {
 		settings Settings
 		want     string // in the request or the error
@@ -28,6 +28,8 @@ func TestTemplatesAreEscapedAsMeant(t *testing.T) {
 		{slashes("in/${root}"), "is empty"},
 		{valid("mqtt", "topic", "out/${none}/t"), "out/undefined/t"},
 		{valid("mqtt", "topic", "out/${none}/t", "qos", "${none}", LikeEMQX, "on"), "out//t"},
+		{valid("mqtt", "topic", "out/${line}"), "contains U+000A"},
+		{valid("mqtt", "topic", "out/${line}", LikeEMQX, "on"), "PUBLISH out/p\n"},
 		{valid("mqtt", "payload", "a${none}b", LikeEMQX, "on"), "ab"},
 	} {
 		got, err := Preview(c.settings, row)

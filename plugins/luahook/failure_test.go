@@ -76,6 +76,31 @@ func TestScriptThatCannotLoad(t *testing.T) {
 	}
 }
 
+func TestOnlyAModuleMayLackRegisterHook(t *testing.T) {
+	for source, state := range map[string]State{
+		"": Broken, "\ufeff-- a filter\n": Broken, "function on_message_publish() return false end": Broken,
+		"return {}": Unloaded, "function helper() end": Unloaded,
+	} {
+		r := start(t, files{"a.lua": source, "b.lua": appending("b")}, "mqtt.allow_anonymous=true", "lua_hook.on_error=reject")
+		r.wantStates("a " + string(state) + ", b loaded")
+		code := r.Connect(plugintest.Anonymous("c")).Publish("t", "x", false)
+		if isBroken := state == Broken; code.Failed() != isBroken || (len(r.Health()) > 0) != isBroken {
+			t.Errorf("%q: got %v and the problems %v", source, code, r.Health())
+		}
+	}
+}
+
+func TestRejectWithoutAScriptRaisesAnAlarm(t *testing.T) {
+	equal(t, len(start(t, nil).Health()), 0)
+	r := start(t, files{"module.lua": "return {}"}, "lua_hook.on_error=reject")
+	if got := r.Health(); len(got) != 1 || got[0].Title() != "no script is loaded" {
+		t.Errorf("got %v", got)
+	}
+	r.save("a.lua", appending("a"))
+	r.must(r.Load("a"))
+	equal(t, len(r.Health()), 0)
+}
+
 func TestScriptsRunWhileSettingsChange(t *testing.T) {
 	const script = `
 		function on_message_publish(clientid, username, topic, payload, qos, retain) return topic, "hidden", qos, retain end

@@ -150,7 +150,8 @@ func (p *Scripts) Stop(context.Context) error {
 	return nil
 }
 
-// Health reports the scripts that failed to load, because messages now pass them unchanged, or are all rejected.
+// Health reports the scripts that failed to load, because messages now pass them unchanged, or are all rejected. With
+// lua_hook.on_error = reject, it also reports that there is no script.
 func (p *Scripts) Health() []plugins.Outage { return *p.problems.Load() }
 
 // Load loads or reloads a script. If the new version fails to load, the running version stays in effect.
@@ -257,12 +258,13 @@ func (p *Scripts) unload(file string) (known bool) {
 	return s != nil || err != nil
 }
 
-// isModule reports whether the error of loading a file only says that it has no register_hook, as a module has none.
-func isModule(err error) bool { return errors.Is(err, sandbox.ErrNoFunction) }
+func isModule(err error) bool { return errors.Is(err, errModule) }
 
 const whileBlocked = "lua_hook.on_error is reject, so all messages and subscriptions are rejected until you fix and load the script, or unload it"
 
-// reportBroken publishes the health of the scripts that have failed to load, and reports whether there are any.
+var errNoScript = errors.New("lua_hook.on_error is reject, but no script is loaded, so all messages and subscriptions pass unchecked; load a script, or unload the plugin")
+
+// reportBroken publishes the health of the scripts, and reports whether any has failed to load.
 func (p *Scripts) reportBroken() bool {
 	effect := "messages and subscriptions pass without it"
 	if p.rejects.Load() {
@@ -274,8 +276,12 @@ func (p *Scripts) reportBroken() bool {
 			absent = append(absent, plugins.Outage{What: "script " + file, Message: "script " + file + " failed to load", Why: fmt.Errorf("%w; %s", err, effect)})
 		}
 	}
+	hasBroken := len(absent) > 0
+	if !hasBroken && len(p.loaded) == 0 && p.rejects.Load() {
+		absent = append(absent, plugins.Outage{What: "scripts", Message: "no script is loaded", Why: errNoScript})
+	}
 	p.problems.Store(&absent)
-	return len(absent) > 0
+	return hasBroken
 }
 
 // bind registers an engine hook for each event that has a script, and removes the others. A hook stays registered while

@@ -1,6 +1,7 @@
 package luahook
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -56,10 +57,21 @@ func (p *Scripts) open(with settings, file, path string) (*script, error) {
 		Getenv: func(name string) (string, bool) { return s.getenv(name, with.env) },
 		Module: (&modules{folders: with.folders, known: map[string]module{}}).get,
 	})
-	if err != nil {
+	if errors.Is(err, sandbox.ErrNoFunction) && !chunk.IsEmpty() && !slices.ContainsFunc(functions[:], s.defines) {
+		return nil, fmt.Errorf("%w, %w", err, errModule)
+	} else if err != nil {
 		return nil, err
 	}
 	return s, s.registerHooks(names)
+}
+
+// errModule marks a file that has code, but neither register_hook nor a hook function. Any other file without register_hook may be
+// what is left of a script.
+var errModule = errors.New("so it is only a module")
+
+func (s *script) defines(function string) bool {
+	_, ok := s.program.Defined(function)
+	return ok
 }
 
 // registerHooks records the hooks that register_hook has returned. As in EMQ, an invalid name is only logged if there

@@ -46,7 +46,11 @@ func (p *Scripts) List() ([]Status, error) {
 		rows[file] = Status{Path: path, State: Unloaded}
 	}
 	for file, err := range p.broken {
-		rows[file] = Status{Path: on[file], State: Broken, Error: err.Error()}
+		state := Broken
+		if isModule(err) {
+			state = Unloaded
+		}
+		rows[file] = Status{Path: on[file], State: state, Error: err.Error()}
 	}
 	for file, s := range p.loaded {
 		row := Status{Path: s.path, State: Loaded, Hooks: s.hooks(), Calls: s.calls.Load(), Failures: s.failures.Load()}

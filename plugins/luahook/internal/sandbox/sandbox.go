@@ -57,7 +57,7 @@ type Program struct {
 var boundLists = sync.OnceFunc(func() { lua.MaxArrayIndex = maxList })
 
 // Load runs a chunk, calls its function setup, and returns that function's results. The state after both steps is the
-// initial state of every call.
+// initial state of every call. With ErrNoFunction, it also returns the program.
 func Load(c *Chunk, setup string, opt Options) (*Program, []lua.LValue, error) {
 	boundLists()
 	p := &Program{opt: opt, loaded: time.Now(), image: newWorld()}
@@ -68,7 +68,7 @@ func Load(c *Chunk, setup string, opt Options) (*Program, []lua.LValue, error) {
 		return nil, nil, f.report()
 	}
 	if _, ok := p.Defined(setup); !ok {
-		return nil, nil, fmt.Errorf("%s: %w %s", c.proto.SourceName, ErrNoFunction, setup)
+		return p, nil, fmt.Errorf("%s: %w %s", c.proto.SourceName, ErrNoFunction, setup)
 	}
 	results, f := m.protected(m.globals.RawGetString(setup), nil, nil)
 	if f != nil {

@@ -3,6 +3,7 @@ package features
 import (
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -73,4 +74,36 @@ func TestWebHookWhoseRuleIsOffPostsNothing(t *testing.T) {
 	succeedOn(t, b, "", "config", "unset", "web.hook.rule.message.publish.1")
 	c.Say("t/x", 1, "on")
 	r.want("on")
+}
+
+func TestRemovingTheLastRuleOfAWebHookWarns(t *testing.T) {
+	t.Parallel()
+	const one, two = "web.hook.rule.message.publish.1", "web.hook.rule.client.connected.1"
+	const rule = `={"action":"on_message_publish"}`
+	r := newReceiver(t, httptest.NewServer, nil)
+	plain := start(t, "web.hook.api.url="+r.URL, "plugins.loaded=management,web_hook")
+	withFile := start(t, "web.hook.api.url="+r.URL, "plugins.loaded=management,web_hook", one+rule)
+	for _, c := range []struct {
+		node  anyNode
+		args  string
+		warns bool
+	}{
+		{plain, "set web.hook.timeout=3s", false},
+		{plain, "set " + one + rule + " " + two + "=off", false},
+		{plain, "unset " + two, false},
+		{plain, "set --dry-run " + one + "=", true},
+		{plain, "set " + one + "= " + two + "=off", false},
+		{plain, "unset " + two, true},
+		{withFile, "set " + one + "=off", false},
+		{withFile, "unset " + one, false},
+		{withFile, "set " + one + "=", true},
+	} {
+		var out testkit.Log
+		err := executeOn(t.Context(), c.node.Target(), "", &out, &out, strings.Fields("config "+c.args)...)
+		if err != nil || strings.Contains(out.String(), "posts all events") != c.warns {
+			t.Errorf("%s: got %q (%v)", c.args, &out, err)
+		}
+	}
+	connect(t, withFile.Address(), "a")
+	testkit.Eventually(t, "an event without a rule is posted", func() bool { return withFile.row().Sent > 0 })
 }

@@ -152,6 +152,7 @@ func (p *plan) warnOfListeners(ctx context.Context) {
 // warnOfValues tells the caller of a change or a dry run which values are probably mistakes.
 func (s *Service) warnOfValues(ctx context.Context, p *plan) {
 	admin.WarnAll(ctx, p.warnings)
+	p.warnOfLastWebHookRule(ctx)
 	for _, listener := range slices.Sorted(maps.Keys(p.listeners())) {
 		name := strings.TrimSpace(p.Set[listener+".tenant"])
 		if name != "" && !slices.ContainsFunc(s.cluster.Store.View().Tenants(), func(t raftstore.Tenant) bool { return t.Name == name }) {

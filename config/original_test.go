@@ -3,6 +3,7 @@ package config_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -33,6 +34,16 @@ func TestHasOriginalDefaults(t *testing.T) {
 		c, _ = c.With(config.Overrides{})
 		if z := c.Zone("internal"); c.HasOriginalDefaults() != tt.isOriginal || z.ProtectSessions == tt.isOriginal || z.Anonymous != tt.anonymous {
 			t.Errorf("%s: got %v and %+v, want %+v", name, c.HasOriginalDefaults(), z, tt)
+		}
+	}
+}
+
+func TestErrorNamesAuto(t *testing.T) {
+	table, err := config.NewTable(config.Core())
+	testkit.Must(t, err)
+	for _, name := range []string{"mqtt.allow_anonymous", "zone.external.allow_anonymous", "mqtt.acl_nomatch"} {
+		if _, err := table.Canonical(name, "maybe"); err == nil || strings.Count(err.Error(), "auto") != 1 {
+			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }

@@ -172,6 +172,9 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 		}
 	}
 	if err != nil {
+		if k.Auto != "" && k.Type != Enum && err != errComment { // an Enum lists it
+			err = fmt.Errorf("%w; the key also accepts auto", err)
+		}
 		if err != errComment && hashComment().MatchString(text) {
 			err = fmt.Errorf("%w (a comment needs its own line)", err)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"unicode"
@@ -91,6 +92,9 @@ const maxCell = 60
 
 // cell sanitizes the text of a cell. It truncates long text only in a table on a terminal.
 func (p *printer) cell(text string) string {
+	if len(p.head) > 0 && strings.TrimFunc(text, func(r rune) bool { return unicode.Is(unicode.Zs, r) }) != text {
+		text = strconv.Quote(text) // the padding would hide a space at either end
+	}
 	if !p.terminal {
 		return clean(text)
 	}

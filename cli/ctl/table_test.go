@@ -20,3 +20,13 @@ func TestStreamExportToTerminal(t *testing.T) {
 		}
 	}
 }
+
+func TestTableShowsSpacesAroundAName(t *testing.T) {
+	for name, want := range map[string]string{"ann": "ann", "ann lee": "ann lee", "ann ": `"ann "`, "\u00a0ann": `"\u00a0ann"`} {
+		for _, terminal := range []bool{false, true} {
+			if got := (&printer{head: []string{"USER"}, terminal: terminal}).cell(name); got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		}
+	}
+}

@@ -6,15 +6,21 @@ import { Client, LacewingError } from '@lacewing-mqtt/sdk';
 const client = new Client(process.env['LACEWING_API'] ?? 'http://127.0.0.1:8080', process.env['LACEWING_KEY'] ?? '');
 const text = (payload: Uint8Array) => new TextDecoder().decode(payload);
 
+function checkName(name: string) {
+  if (!/^[^/+#]+$/.test(name)) throw new Error(`invalid name "${name}": it must not be empty or contain /, + or #`);
+}
+
 async function enroll(name: string, password: string) {
+  checkName(name);
   await client.addDeviceUser({ name, password });
   console.log(`enrolled ${name}`);
 }
 
 async function retire(name: string) {
+  checkName(name);
   const { pending_nodes } = await client.deleteDeviceUsers({ names: [name], end_sessions: true });
   if (pending_nodes.length > 0) throw new Error(`no response from ${pending_nodes.join(', ')}: retire ${name} again later`);
-  await client.deleteRetained(`cp/${name}/#`);
+  await client.deleteRetained({ filter: `cp/${name}/#` });
   console.log(`retired ${name}`);
 }
 
@@ -83,14 +89,15 @@ async function followPresenceForAMinute() {
   }
 }
 
-async function followPresence() {
+async function keepFollowing(follow: () => Promise<void>) {
   while (true) {
     try {
-      await followPresenceForAMinute();
+      await follow();
     } catch (error) {
-      const isTemporary = error instanceof LacewingError && (error.status < 400 || error.status >= 500);
-      if (!isTemporary) throw error;
-      console.error(`cannot read the presence; retrying: ${error.message}`);
+      // The status is 404 from the deletion of the stream until it is created again.
+      const isTemporary = error instanceof LacewingError && (error.status < 400 || error.status === 404 || error.status >= 500);
+      if (!isTemporary || error.code === 'invalid_argument') throw error;
+      console.error(`cannot follow the stream; retrying: ${error.message}`);
       await sleep(1000);
     }
   }
@@ -101,5 +108,5 @@ if (task === 'enroll') await enroll(name, argument);
 else if (task === 'retire') await retire(name);
 else if (task === 'command') await command(name, argument);
 else if (task === 'state') await state();
-else if (task === 'follow') await Promise.all([followReadings(), followPresence()]);
+else if (task === 'follow') await Promise.all([keepFollowing(followReadings), keepFollowing(followPresenceForAMinute)]);
 else throw new Error('usage: enroll NAME PASSWORD | retire NAME | command NAME ACTION | state | follow');

@@ -1,6 +1,6 @@
 // Follows the guide "Build a back end" with the programs of examples/backend, which install.sh has compiled.
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -74,6 +74,26 @@ export async function followGuide(binary, root, programs) {
       assert.match(await follower.read((line) => line.includes('cp3')), new RegExp(payload));
       await follower.read(isReading);
       await follower.stop();
+    }
+
+    // A name with a wildcard deletes nothing.
+    for (const task of ['enroll', 'retire']) {
+      assert.match(spawnSync('node', ['backend.mjs', task, '+', 'secret'], { cwd: programs, env, encoding: 'utf8' }).stderr, /invalid name/);
+    }
+    assert.equal(await run('backend.mts state').read(), 'cp/cp1/up/status available');
+
+    // The back end and the guide's loop of requests survive the time in which the stream does not exist.
+    const followers = [`exec node backend.mjs follow`, /^ {4}position=\n.*?^ {4}done$/ms.exec(guide)[0]].map((script) =>
+      start('bash', ['-c', `exec 2>&1; ${script}`], { cwd: programs, env }),
+    );
+    for (const f of followers) await f.read((line) => /^\d+ cp\/cp[12]/.test(line));
+    await call('DELETE', 'streams/fleet');
+    for (const f of followers) assert.ok(await f.read((line) => /cannot follow|error: 404/.test(line)));
+    await createStream();
+    await publish('cp/cp3/up/reading', 'while running');
+    for (const f of followers) {
+      assert.ok(await f.read((line) => line.endsWith('while running')));
+      await f.stop();
     }
 
     // Readings push all presence messages out of the stream, as they do after some days.

@@ -104,6 +104,7 @@ export async function followGuide(binary, root, programs) {
     await publish('presence/cp2', '{"clientid": "cp2", "online": false}'); // the late end of an earlier connection
     await running['charger.mts cp1 secret-1 5'].stop();
     assert.equal(await readPresence(), 'cp1 disconnected');
+    assert.equal(await run('backend.mts enroll cp3 secret-3').read(), 'enrolled cp3'); // the guide has retired it
     run('charger.mts cp3 secret-3');
     assert.equal(await readPresence(), 'cp3 connected');
     console.log('back end guide: ok');

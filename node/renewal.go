@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
@@ -30,6 +32,8 @@ func (n *Node) followCertificates(ctx context.Context) {
 			changes += "; correct the files, or if that is intended, run lacewing ctl reload certificates --all-nodes"
 		}
 		admin.SetAlarm(n.engine.Alarms(), alarm.CertificateChanged.New(changes))
+		setup, _ := n.meta.Setup() // applying the configuration reports the error
+		admin.SetAlarm(n.engine.Alarms(), alarm.ImportedCopy.New(strings.Join(imports.ListCopies(n.Config(), setup), ", ")))
 		for _, f := range n.watchedCertificates() {
 			f.Changed() // the first call for a new listener records the version that it has loaded
 		}

@@ -26,7 +26,7 @@ func isCompleteFor(inv *inventory.Inventory, kind inventory.Kind) bool {
 // merge combines several inventories of the same broker. An item that appears in more than one is taken from the first,
 // and counted there. The exception is a retained message, for which the running broker takes precedence over files.
 func merge(read []*inventory.Inventory) *inventory.Inventory {
-	all := &inventory.Inventory{Settings: map[string]string{}, Files: map[string][]byte{}, Queues: map[string]inventory.Queue{}}
+	all := &inventory.Inventory{Settings: map[string]string{}, Files: map[string][]byte{}, Paths: map[string]string{}, Queues: map[string]inventory.Queue{}}
 	for _, inv := range read {
 		all.Broker, all.Connected = cmp.Or(all.Broker, inv.Broker), cmp.Or(all.Connected, inv.Connected)
 		all.Nodes, all.Complete = max(all.Nodes, inv.Nodes), all.Complete || inv.Complete
@@ -113,6 +113,9 @@ func mergeSetup(all, inv *inventory.Inventory, rows []inventory.Row) []inventory
 	for _, key := range slices.Sorted(maps.Keys(inv.Files)) {
 		if old, found := all.Files[key]; !found {
 			all.Files[key] = inv.Files[key]
+			if path := inv.Paths[key]; path != "" {
+				all.Paths[key] = path
+			}
 		} else if !bytes.Equal(old, inv.Files[key]) {
 			differs(inventory.Certificates, key)
 		}

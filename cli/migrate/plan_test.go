@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -99,8 +100,8 @@ func TestDatabaseHasThePresentPassword(t *testing.T) {
 	}
 }
 
-func TestPlanBeginsWithTheWideFiltersOfMosquitto(t *testing.T) {
-	out, err := command("plan", mosquittoConf(t, "listener 1883;password_file passwd;acl_file acl"))
+func TestPlanBeginsWithTheWideFiltersOfDynamicSecurity(t *testing.T) {
+	out, err := command("plan", filepath.Join("mosquitto", "testdata", "dynamic-security.json"))
 	testkit.Must(t, err)
 	_, rows, _ := strings.Cut(out, "NAME\n")
 	if !strings.HasPrefix(rows, string(inventory.Rules)) || !strings.Contains(rows[:200], "a filter wider than") {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
@@ -122,9 +123,11 @@ func (o *options) importInventory(
 func (m *importer) sendSetup(ctx context.Context, check bool) (api.ImportNotes, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	inv := m.inv
+	inv, settings := m.inv, map[string]string{}
+	maps.Copy(settings, inv.Settings)
+	maps.Copy(settings, inv.Paths) // a node follows those that it can read
 	notes, err := apiclient.Fetch[api.ImportNotes](m.node.Control.ImportSetup(ctx, api.ImportSetup{
-		Check: check, Settings: inv.Settings, Files: inv.Files, Rules: inv.Rules, FirstRules: inv.FirstRules, Plugins: inv.Plugins,
+		Check: check, Settings: settings, Files: inv.Files, Rules: inv.Rules, FirstRules: inv.FirstRules, Plugins: inv.Plugins,
 		Complete: inv.Complete, RulesAllowAll: inv.RulesAllowAll,
 	}))
 	return notes.Value, err

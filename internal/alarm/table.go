@@ -441,6 +441,11 @@ var (
 		Cause:  "The node has loaded a renewed certificate that lacks a host name of the previous one, or whose chain leads to another CA.",
 		Advice: "Correct the files, or confirm the change with `lacewing ctl reload certificates --all-nodes`. See [Renewal](../guides/tls.md#renewal).",
 	})
+	ImportedCopy = declare("imported_copy", Definition{
+		Severity: Warning, Title: "Renewed certificates and revocations do not reach this node",
+		Cause:  "The node cannot read a certificate, key or revocation list at the path that the previous broker used, so it uses the copy from the import.",
+		Advice: "Let the node's user read the file and restart the node, or set the key to another file. See [Renewal](../guides/tls.md#renewal).",
+	})
 	ReloadFailed = declare("reload_failed", Definition{
 		Severity: Warning, Title: "A reload failed ({subject}), so the previous version stays in use",
 		QuotesRemoteError: true,

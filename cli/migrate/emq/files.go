@@ -144,6 +144,18 @@ func (r *reader) importKeyFile(key, name string) {
 	path := r.locate(name)
 	b, err := readFile(r.markUsed(path), maxFile)
 	r.addKeyFile(key, filepath.Base(path), b, err)
+	r.followFile(key, path)
+}
+
+// followFile makes the nodes read an imported certificate or private key at its path, so that it can be renewed.
+func (r *reader) followFile(key, path string) {
+	if r.Files[key] == nil || lastLevel(key) == "pubkey" || lastLevel(key) == "psk_file" {
+		return
+	}
+	if r.Paths == nil {
+		r.Paths = map[string]string{}
+	}
+	r.Paths[key] = absolute(path)
 }
 
 // addKeyFile imports the content of a key's file, or reports the error in reading it.

@@ -398,11 +398,13 @@ func (v *reader5) importFile5(key, value string) {
 		return
 	}
 	b, err := []byte(nil), errors.New(cmp.Or(value, "a file with an empty path")+" was not found")
-	if file := v.locate5(value); file != "" {
+	file := v.locate5(value)
+	if file != "" {
 		b, err = readFile(file, maxFile)
 		if v.start != nil { // the node reads the file itself, so that it can be renewed
 			v.start.paths[key] = file
 		}
 	}
 	v.addKeyFile(key, path.Base(value), b, err)
+	v.followFile(key, file)
 }

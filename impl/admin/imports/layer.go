@@ -99,15 +99,13 @@ func isEmpty(s raftstore.Setup) bool {
 }
 
 // unpack writes the imported files that are missing from dir, and returns all imported values, with paths for the
-// files. It returns the path even if a file could not be written, so that what needs the file fails closed.
+// files. A file that this node can follow keeps the source's path. It returns the path even if a file could not be written, so that what needs the file fails closed.
 func (c OwnConfig) unpack(s raftstore.Setup, dir string) (map[string]string, error) {
 	values := map[string]string{}
 	maps.Copy(values, s.Settings)
 	dir, err := filepath.Abs(dir)
 	write := func(key string, imported []byte, text func() ([]byte, error)) {
-		// The name contains a hash of the imported content, so an operator's edits survive until other content is imported.
-		sum := sha256.Sum256(imported)
-		name := filepath.Join(dir, fmt.Sprintf("%s-%x", key[strings.LastIndexByte(key, '.')+1:], sum[:8]))
+		name := filepath.Join(dir, copyName(key, imported))
 		values[key] = name
 		if f, err := os.Open(name); err == nil {
 			f.Close() // opened read-only
@@ -121,11 +119,55 @@ func (c OwnConfig) unpack(s raftstore.Setup, dir string) (map[string]string, err
 	}
 	for key, file := range s.Files {
 		write(key, file, func() ([]byte, error) { return file, nil })
+		if canFollow(s, key) {
+			values[key] = s.Settings[key]
+		}
 	}
 	if s.Rules != "" || s.FirstRules != "" {
 		write(config.ACLFileKey, []byte(s.FirstRules+s.Rules), func() ([]byte, error) { return c.rules(s) })
 	}
 	return values, err
+}
+
+// canFollow reports whether this node can read the source's file of a key, which Settings names beside the copy in Files. A certificate and
+// its private key go together, because the copy of one may not match the other.
+func canFollow(s raftstore.Setup, key string) bool {
+	group := []string{key}
+	if i := strings.LastIndexByte(key, '.'); key[i+1:] == "certfile" || key[i+1:] == "keyfile" {
+		group = []string{key[:i+1] + "certfile", key[:i+1] + "keyfile"}
+	}
+	return !slices.ContainsFunc(group, func(key string) bool {
+		if s.Files[key] == nil {
+			return false
+		}
+		if info, err := os.Stat(s.Settings[key]); err != nil || !info.Mode().IsRegular() {
+			return true
+		}
+		f, err := os.Open(s.Settings[key])
+		return err != nil || f.Close() != nil
+	})
+}
+
+// ListCopies returns "KEY (PATH)" for each file of the source in place of which cfg uses the imported copy.
+func ListCopies(cfg *config.Config, s raftstore.Setup) (all []string) {
+	for _, key := range slices.Sorted(maps.Keys(s.Files)) {
+		if usesCopy(cfg, s, key) {
+			all = append(all, key+" ("+s.Settings[key]+")")
+		}
+	}
+	return all
+}
+
+func usesCopy(cfg *config.Config, s raftstore.Setup, key string) bool {
+	if s.Files[key] == nil || s.Settings[key] == "" || !cfg.Has(key) {
+		return false
+	}
+	return filepath.Base(cfg.String(key)) == copyName(key, s.Files[key])
+}
+
+// copyName returns the name of an imported file. It contains a hash of the content, so an operator's edits survive until other content is imported.
+func copyName(key string, content []byte) string {
+	return fmt.Sprintf("%s-%.8x", key[strings.LastIndexByte(key, '.')+1:], sha256.Sum256(content))
 }
 
 // rules returns the ACL file for an import. FirstRules precede the imported rules, or the node's own if there are none.

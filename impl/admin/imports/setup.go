@@ -105,7 +105,7 @@ func (im *Service) add(s raftstore.Setup, in *api.ImportSetup) (_ raftstore.Setu
 		maps.DeleteFunc(s.Settings, func(key, _ string) bool { return isReplaced(key) })
 		maps.DeleteFunc(s.Files, func(key string, _ []byte) bool { return isReplaced(key) })
 	}
-	for _, key := range slices.Concat(slices.Sorted(maps.Keys(in.Settings)), slices.Sorted(maps.Keys(in.Files))) {
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(in.Settings)), maps.Keys(in.Files))))) {
 		k, canonical, ok := im.cluster.Config().Table().Lookup(key)
 		file, isFile := in.Files[key]
 		value := in.Settings[key]
@@ -115,6 +115,9 @@ func (im *Service) add(s raftstore.Setup, in *api.ImportSetup) (_ raftstore.Setu
 			return s, request, nil, fmt.Errorf("key %.100q cannot be imported", key)
 		case isFile:
 			s.Files[key] = file
+			if delete(s.Settings, key); filepath.IsAbs(value) {
+				s.Settings[key] = value
+			}
 		case isListenerAddress(key):
 			s.Settings[key], s.MovesListeners = value, true
 		case k.Type == config.Address && value != s.Settings[key] && runs:
@@ -253,7 +256,12 @@ func (im *Service) apply(ctx context.Context, request applyRequest) (out applyRe
 		}
 	}
 	for _, key := range request.Keys {
-		out.Notes = append(out.Notes, im.describeKey(key, own, imported))
+		note := im.describeKey(key, own, imported)
+		if usesCopy(im.cluster.Config(), setup, key) {
+			note.Why = "the node cannot read " + setup.Settings[key] + " or the file that belongs to it, so it uses a copy that renewals do not reach"
+			note.Todo = "let the node's user read the files and restart the node, or run: lacewing ctl config set " + key + " PATH"
+		}
+		out.Notes = append(out.Notes, note)
 	}
 	if im.retainsInMemory() {
 		out.Notes = append(out.Notes, api.ImportNote{

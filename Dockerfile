@@ -44,6 +44,24 @@ ENV LACEWING_COMPAT__EMQX5_CONFIG=5
 FROM emqx AS emqx6
 ENV LACEWING_COMPAT__EMQX5_CONFIG=6
 
+# The target mosquitto replaces the image eclipse-mosquitto. Health checks and entry scripts call its shell and mosquitto's own tools.
+FROM alpine:3.23 AS mosquitto
+# Only the package of the broker has mosquitto_passwd.
+RUN addgroup -S -g 1883 mosquitto && adduser -S -D -H -u 1883 -G mosquitto mosquitto && \
+    apk add --no-cache ca-certificates tzdata mosquitto mosquitto-clients && ln -sf /usr/local/bin/lacewing /usr/sbin/mosquitto
+COPY --from=build /out/lacewing /usr/local/bin/lacewing
+COPY packaging/mosquitto/docker-entrypoint.sh /
+COPY LICENSE NOTICE /usr/share/doc/lacewing/
+# Unlike mosquitto, a node always needs its data directory, so a new volume is writable for any user ID.
+RUN mkdir -p /mosquitto/config /mosquitto/log && mkdir -m 1777 /mosquitto/data && chmod 755 /docker-entrypoint.sh && \
+    echo '# Without a listener, only clients in the container can connect.' >/mosquitto/config/mosquitto.conf && \
+    printf 'listener 1883\nallow_anonymous true\n' >/mosquitto-no-auth.conf && chown -R 1883:1883 /mosquitto
+VOLUME ["/mosquitto/data", "/mosquitto/log"]
+EXPOSE 1883
+ENV LACEWING_IN_IMAGE=true
+ENTRYPOINT ["/docker-entrypoint.sh"]
+CMD ["/usr/sbin/mosquitto", "-c", "/mosquitto/config/mosquitto.conf"]
+
 # The last stage is the default.
 FROM scratch
 COPY --from=build /out/lacewing /lacewing

@@ -36,7 +36,7 @@ func buildImage(t *testing.T) imageEngine {
 	if err := exec.Command("unshare", "--net", "--pid", "--mount", "--fork", "true").Run(); err != nil {
 		testkit.Unavailable(t, "building and running the image needs root and namespaces: "+err.Error())
 	}
-	for _, name := range []string{"buildah", "busybox", "curl", "ip", "jq", "mosquitto_pub", "mosquitto_sub"} {
+	for _, name := range []string{"buildah", "busybox", "curl", "ip", "jq", "mosquitto_passwd", "mosquitto_pub", "mosquitto_sub"} {
 		testkit.Program(t, name)
 	}
 	e := imageEngine{append(os.Environ(), "IMAGE_STATE="+t.TempDir(), "IMAGE_BINARY="+testkit.Lacewing(t)), readImage(t).tag}
@@ -264,5 +264,46 @@ func checkReplacement(t *testing.T, e imageEngine, name, want string) {
 	c.awaitLog("Lacewing started.*data_dir=/opt/emqx/data")
 	c.wantLogin("k#9Vt2", loggedIn)
 	mustMatch(t, shell(c, "emqx ctl status | grep -q 'is started'; lacewing ctl acl export; "+settings), `(?s)\{deny, all\}.*"deny_action":"disconnect"`)
+	c.stop()
+}
+
+// TestMosquittoImage runs the target mosquitto in the ways in which deployments run mosquitto's own image.
+func TestMosquittoImage(t *testing.T) {
+	t.Parallel()
+	e := buildImage(t).target(t, "mosquitto")
+	run := func(args string) imageRun {
+		c := e.launch(t, "mosquitto", args)
+		c.awaitLog("Lacewing started.*data_dir=/mosquitto/data/lacewing")
+		return c
+	}
+	shell := func(c imageRun, script string) string {
+		t.Helper()
+		return testkit.Run(t, c.command("exec", c.name, "sh", "-euc", script))
+	}
+	const ids = "grep -E '^(Uid|Gid|Groups)' /proc/1/status; lacewing ctl status; "
+
+	c := run("IMAGE")
+	mustMatch(t, shell(c, ids+"mosquitto_sub -h 127.0.0.1 -t '$SYS/#' -C 1 -W 60"), `Uid:(\s1883){4}\nGid:(\s1883){4}\nGroups:\s1883\s*\n`)
+	if c.command("outside", c.name, "mosquitto_pub", "-h", "172.17.0.2", "-t", "t", "-n").Run() == nil {
+		t.Error("a remote client can connect without a configuration")
+	}
+	c.stop()
+
+	c = run("--user 1000:1000 IMAGE mosquitto -v -c /mosquitto-no-auth.conf")
+	c.carryMessage()
+	c.stop()
+
+	script := testkit.WriteFile(t, filepath.Join(t.TempDir(), "entry.sh"), []byte(`#!/bin/sh -e
+		cd /mosquitto/config
+		printf 'listener 1883\npassword_file /mosquitto/config/passwd\npersistence true\npersistence_location /var/lib/none\n' >mosquitto.conf
+		mosquitto_passwd -b -c passwd first secret
+		chown 1234 passwd && chown root mosquitto.conf && chmod 600 passwd mosquitto.conf
+		exec /docker-entrypoint.sh mosquitto -c /mosquitto/config/mosquitto.conf`))
+	testkit.Must(t, os.Chmod(script, 0o755))
+	c = run("-v " + t.TempDir() + ":/mosquitto/data -v " + script + ":/entry.sh --entrypoint /entry.sh -e PUID=1234 -e PGID=99 -e " + passwordVar + "=k9Vt2 IMAGE")
+	c.wantLogin("k9Vt2", loggedIn)
+	mustMatch(t, shell(c, ids+"mosquitto_passwd -b /mosquitto/config/passwd second secret; kill -HUP $(pidof mosquitto)"), `Uid:(\s1234){4}\nGid:(\s99){4}\nGroups:\s99\s*\n`)
+	c.awaitLog("msg=reloaded")
+	c.mustExec("mosquitto_pub -h 127.0.0.1 -u second -P secret -t t -n")
 	c.stop()
 }

@@ -3,8 +3,8 @@
 # IMAGE_STATE names the directory for its images, volumes and containers.
 #
 #   build [--target STAGE] -t TAG CONTEXT
-#                              builds the Dockerfile; the Go compiler is replaced by a copy of the binary IMAGE_BINARY, and Debian by
-#                              busybox with this machine's bash and curl
+#                              builds the Dockerfile; the Go compiler is replaced by a copy of the binary IMAGE_BINARY, and Debian and
+#                              Alpine by busybox with this machine's bash, curl and mosquitto tools
 #   run [FLAGS] TAG [ARGS]     runs a container in the foreground, with the address 172.17.0.2; the root of the default image is read-only
 #   exec NAME COMMAND          runs a command of the image in a container
 #   health NAME                runs the image's health check once
@@ -66,11 +66,41 @@ build_debian() {
 	buildah commit --quiet --rm "$container" "docker.io/library/$name"
 }
 
+# build_alpine creates a local image with the name of the Alpine image. Its apk installs only the programs of mosquitto.
+build_alpine() {
+	local name container root programs
+	name=$(grep -o 'alpine:[0-9.]*' "$1/Dockerfile")
+	container=$(buildah from scratch)
+	root=$(buildah mount "$container")
+	mkdir -p "$root"/{usr/bin,usr/sbin,usr/local/bin,etc,dev,packages} && mkdir -m 1777 "$root/tmp" && ln -s usr/bin "$root/bin"
+	mapfile -t programs < <(command -v mosquitto_pub mosquitto_sub mosquitto_passwd)
+	cp "$(command -v busybox)" "$root/usr/bin/" && cp "${programs[@]}" "$root/packages/"
+	ldd "${programs[@]}" | grep -o '/[^ ]*\.so[^ ]*' | sort -u | xargs cp --parents -t "$root"
+	for tool in $(busybox --list); do [ -e "$root/usr/bin/$tool" ] || ln -s busybox "$root/usr/bin/$tool"; done
+	echo 'root:x:0:0::/root:/bin/sh' >"$root/etc/passwd" && echo 'root:x:0:' >"$root/etc/group"
+	cat >"$root/usr/local/bin/apk" <<-'END'
+		#!/bin/sh
+		case " $* " in *" mosquitto "*) mv /packages/mosquitto_passwd /usr/bin/ && touch /usr/sbin/mosquitto ;; esac
+		case " $* " in *" mosquitto-clients "*) mv /packages/mosquitto_?ub /usr/bin/ ;; esac
+	END
+	cat >"$root/usr/local/bin/addgroup" <<-'END'
+		#!/bin/sh
+		echo "$4:x:$3:" >>/etc/group
+	END
+	cat >"$root/usr/local/bin/adduser" <<-'END'
+		#!/bin/sh
+		echo "$8:x:$5:$5::/:/sbin/nologin" >>/etc/passwd
+	END
+	chmod +x "$root"/usr/local/bin/*
+	buildah config --env PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$container"
+	buildah commit --quiet --rm "$container" "docker.io/library/$name"
+}
+
 build() {
 	local target=()
 	[ "$1" != --target ] || { target=("$1" "$2") && shift 2; }
 	local tag=$2 context=$3 image=$state/images/$2
-	[ -e "$state/images" ] || { mkdir -p "$state" && build_compiler "$context" && build_debian "$context"; }
+	[ -e "$state/images" ] || { mkdir -p "$state" && build_compiler "$context" && build_debian "$context" && build_alpine "$context"; }
 	mkdir -p "$image"
 	buildah build --isolation chroot --pull-never --format docker "${target[@]}" -t "$tag" "$context"
 	buildah inspect --type image "$tag" >"$image/image.json"
@@ -119,7 +149,8 @@ run() {
 		echo "$source $root$target" >>"$dir/mounts"
 	done
 	{ config 'Env[]' && printf '%s\n' "${env[@]}"; } | grep . >"$dir/env"
-	echo "${user:-$(config User)}" >"$dir/user"
+	user=${user:-$(config User)}
+	echo "${user:-0:0}" >"$dir/user"
 	exec unshare --net --pid --mount --uts --fork --kill-child "$BASH" "$0" enter "$name" "$host" "${entry:-$(config 'Entrypoint[0]')}" "$@"
 }
 

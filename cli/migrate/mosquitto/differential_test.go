@@ -202,9 +202,10 @@ func compare(t *testing.T, f files, conf string) {
 				fail("has lost", name)
 			}
 		}
-		o.subscribed["#"] = o.subscribed["#"] || o.subscribed["+/#"] // the same topics
+		o.subscribed["#"] = o.subscribed["#"] || o.subscribed["+/#"]      // the same topics
+		withholds := inv.Settings["zone.external.acl_wide_filters"] != "" // TestStartLikeMosquitto compares the deliveries
 		for _, filter := range filters {
-			if may(engine.ActionSubscribe, filter) && (leaks(filter) || !o.subscribed[filter]) {
+			if may(engine.ActionSubscribe, filter) && (leaks(filter) && !(withholds && topic.HasWildcard(filter)) || !o.subscribed[filter]) {
 				fail("gets more by", filter)
 			}
 		}

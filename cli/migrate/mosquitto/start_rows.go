@@ -72,7 +72,7 @@ func (r *reader) collectRows() {
 		case row.Result == inventory.Whole, row.Kind == inventory.Certificates && row.Result == inventory.Changed, strings.HasPrefix(row.Why, "not needed"):
 		case isStored && row.Result == inventory.Left && row.Count > 0:
 			s.Notices = append(s.Notices, printable(fmt.Sprintf("%s: not taken over (%s: %d): %s", name, row.Kind, row.Count, row.Why)))
-		case !isStored && (place != "" || row.Count > 0 && row.Kind != inventory.Settings || row.Result == inventory.Left):
+		case !isStored && (place != "" || row.Name == "listener" || row.Count > 0 && row.Kind != inventory.Settings || row.Result == inventory.Left):
 			s.Notices = append(s.Notices, printable(name+": "+row.Why))
 		}
 	}

@@ -1,0 +1,83 @@
+package mosquitto
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+)
+
+// load translates a configuration, whose lines are separated by semicolons, as a start in the directory of its files does.
+func load(t *testing.T, conf string, more files, environ ...string) (*config.Config, error) {
+	all := files{"etc/mosquitto.conf": strings.ReplaceAll(conf, ";", "\n"), "passwd": sample(t, "passwd"), "acl": sample(t, "acl"), "pem": somePEM}
+	maps.Copy(all, more)
+	t.Chdir(tree(t, all))
+	o, _, _ := (&Deployment{File: "etc/mosquitto.conf"}).Prepare(table, config.LoadOptions{Environ: environ})
+	return config.Load(table, o)
+}
+
+func TestStartRefuses(t *testing.T) {
+	const accept = "LACEWING_COMPAT__ACCEPT_LOSSES="
+	for _, c := range []struct {
+		name, conf string
+		more       files
+		want, loss string
+	}{
+		{"missing password file", "listener 1;password_file none", nil, "mosquitto.conf:2: none: cannot be read", ""},
+		{"missing ACL file", "listener 1;acl_file none", nil, "mosquitto.conf:2: none: cannot be read", ""},
+		{"namesake beside the configuration", "password_file pw", files{"etc/pw": ""}, "pw: cannot be read", ""},
+		{"namesake of an absolute path", "acl_file /none/acl", nil, "/none/acl: cannot be read", ""},
+		{"missing file of a plugin", "plugin mosquitto_acl_file.so;plugin_opt_acl_file none", nil, "mosquitto.conf:2: none", ""},
+		{"missing directory", "include_dir none", nil, "include_dir none: cannot be read", ""},
+		{"missing CA", "listener 1;certfile pem;keyfile pem;cafile none;require_certificate true", nil, "mosquitto.conf:4: none", ""},
+		{"broken hash", "password_file pw", files{"pw": "u:$7$1"}, "pw:1", ""},
+		{"broken rule", "acl_file rules", files{"rules": "usr a"}, "rules:1", ""},
+		{"foreign plugin", "listener 1;plugin /lib/auth.so", nil, "mosquitto.conf:2: auth.so", ""},
+		{"bad flag", "listener 1;require_certificate yes", nil, "mosquitto.conf:2: require_certificate: expected true or false", ""},
+		{"file of no listener", "acl_file acl;per_listener_settings true;listener 1", nil, "mosquitto.conf:1: acl_file", ""},
+		{"misspelled option", "acl_fle acl", nil, "mosquitto.conf:1: not an option", "etc/mosquitto.conf:1"},
+		{"restriction", "include_dir d", files{"d/a.conf": "\nclientid_prefixes a"}, "d/a.conf:2: clientid_prefixes", "clientid_prefixes"},
+		{"pre-shared keys", "listener 1;listener 2;psk_hint h", nil, "mosquitto.conf:3: listener 2", "listener_2"},
+		{"files of one listener", "per_listener_settings true;listener 1;acl_file acl;listener 2;acl_file b", files{"b": ""}, "mosquitto.conf:4", "listener_2"},
+		{"foreign database", "persistence true", files{"mosquitto.db": "text"}, "mosquitto.db: cannot be read", "database"},
+		{"truncated database", "persistence true", files{"mosquitto.db": sample(t, "2.1.db")[:200]}, "truncated", "database"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			text := fmt.Sprint(second(load(t, c.conf, c.more)))
+			if !strings.Contains(text, c.want) || strings.Contains(text, accept) != (c.loss != "") || c.loss != "" && !strings.HasSuffix(text, accept+c.loss) {
+				t.Errorf("got %s\nwant %q and the loss %q", text, c.want, c.loss)
+			}
+		})
+		t.Run(c.name+", accepted", func(t *testing.T) {
+			_, err := load(t, c.conf, c.more, accept+c.loss+",none,pw,pw:1,rules:1,all_rules,auth.so,include_dir_none")
+			equal(t, fmt.Sprint("starts, with ", err), err == nil, c.loss != "")
+		})
+	}
+}
+
+func second[A, B any](_ A, b B) B { return b }
+
+func TestStartOpensOnlyWhatIsStated(t *testing.T) {
+	const password, cookie = "LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD=", "LACEWING_NODE__COOKIE="
+	for _, c := range []struct{ name, conf, environ, want string }{
+		{"nothing", "listener 1", "", "dashboard.listener.http=off management.listener.http=off cluster.listen=off listener.tcp.internal=off listener.ws.external=off"},
+		{"empty secrets", "listener 1", password + " " + cookie, "dashboard.listener.http=off cluster.listen=off"},
+		{"password", "listener 1", password + "x", "dashboard.listener.http=18083 management.listener.http=8080 cluster.listen=off"},
+		{"port in use", "listener 8080", password + "x", "dashboard.listener.http=18083 management.listener.http=off"},
+		{"cookie", "listener 1", cookie + "x", "dashboard.listener.http=off cluster.listen="},
+		{"variable of EMQX", "listener 1", "EMQX_ALLOW_ANONYMOUS=true", "mqtt.allow_anonymous=false"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			cfg, err := load(t, c.conf, nil, strings.Fields(c.environ)...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for pair := range strings.FieldsSeq(c.want) {
+				key, value, _ := strings.Cut(pair, "=")
+				equal(t, key, cfg.Text(key), value)
+			}
+		})
+	}
+}

@@ -297,7 +297,7 @@ func TestMosquittoImage(t *testing.T) {
 		cd /mosquitto/config
 		printf 'listener 1883\npassword_file /mosquitto/config/passwd\npersistence true\npersistence_location /var/lib/none\n' >mosquitto.conf
 		mosquitto_passwd -b -c passwd first secret
-		chown 1234 passwd && chown root mosquitto.conf && chmod 600 passwd mosquitto.conf
+		chown root mosquitto.conf && chmod 600 passwd mosquitto.conf
 		exec /docker-entrypoint.sh mosquitto -c /mosquitto/config/mosquitto.conf`))
 	testkit.Must(t, os.Chmod(script, 0o755))
 	c = run("-v " + t.TempDir() + ":/mosquitto/data -v " + script + ":/entry.sh --entrypoint /entry.sh -e PUID=1234 -e PGID=99 -e " + passwordVar + "=k9Vt2 IMAGE")

@@ -242,9 +242,17 @@ func (n *Node) logACL() {
 	default:
 		log.Info("ACL file loaded", "file", set.file, "rules", set.Len())
 	}
-	for _, warning := range set.Warnings() {
+	for _, warning := range set.warningsFor(n.Config()) {
 		log.Warn("questionable rule in the ACL file", "detail", warning)
 	}
+}
+
+// warningsFor returns the warnings about the rules. Those that a mosquitto.conf has become are redundant by design, and nobody edits them.
+func (s *ruleSet) warningsFor(cfg *config.Config) []string {
+	if s.file != "" && cfg.Mosquitto() != nil && cfg.IsTranslatedFile(config.ACLFileKey) {
+		return nil
+	}
+	return s.Warnings()
 }
 
 // enforcer adapts a Node to access.Enforcer.

@@ -141,7 +141,7 @@ func (c *checker) run(ctx context.Context) (err error) {
 	if set, err := parseACLFile(cfg.Path(config.ACLFileKey)); err != nil {
 		c.add(err)
 	} else {
-		for _, warning := range set.Warnings() {
+		for _, warning := range set.warningsFor(cfg) {
 			n.log.Warn("questionable rule in the ACL file", "detail", warning)
 		}
 	}

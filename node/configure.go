@@ -299,6 +299,9 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	}
 	n.logOverrides()
 	n.confirmLoad()
+	if base.Mosquitto() != nil { // each change of its rules is a new file
+		n.removeTranslatedFiles()
+	}
 	if e := rules.Of(n.plugins); e != nil { // a file can change while its key does not
 		return n.reportReload("schemas", e.ReloadSchemas(ctx, next))
 	}

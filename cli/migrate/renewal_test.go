@@ -23,7 +23,9 @@ func TestImportFollowsCertificates(t *testing.T) {
 			ca, dir := testkit.NewCA(t), filepath.Join(t.TempDir(), "etc")
 			testkit.Must(t, os.Mkdir(dir, 0o700))
 			renew := func() *testkit.Cert {
-				cert := ca.Issue(t, testkit.LeafTemplate("localhost"))
+				template := testkit.LeafTemplate("localhost")
+				template.DNSNames = []string{"localhost"}
+				cert := ca.Issue(t, template)
 				testkit.WriteFile(t, filepath.Join(dir, "cert"), cert.PEM())
 				testkit.WriteFile(t, filepath.Join(dir, "key"), cert.KeyPEM())
 				return cert

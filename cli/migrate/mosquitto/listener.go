@@ -200,6 +200,8 @@ func (r *reader) headerSize(key string) {
 
 // zone creates a zone for the settings that apply only to this listener, and reports whether there are any.
 func (r *reader) zone(l *listener, name string, anonymous bool) (made bool) {
+	// A reload that moves a listener to another zone disconnects its clients, so one that may come to need a zone has it from the start.
+	made = r.start != nil && (r.conf.perListener || l.host != "" && !net.ParseIP(l.host).IsUnspecified())
 	set := func(option, key, value string) {
 		r.set(option, "zone."+name+"."+key, value)
 		made = made || value != ""

@@ -43,7 +43,7 @@ type reader struct {
 	table *config.Table
 	dir   string // directory of the source file
 	now   time.Time
-	start *start                // nil for a migration
+	start *startup              // nil for a migration
 	rows  map[inventory.Row]int // index in inv.Rows, keyed by the row without its count
 
 	conf      conf

@@ -49,7 +49,7 @@ type Deployment struct {
 // parse returns a reader that has read the configuration, but none of the files that it refers to. d.mu is held.
 func (d *Deployment) parse(table *config.Table) (r *reader, err error) {
 	r = newReader("", table)
-	r.start = &start{Deployment: d, options: map[string]string{}}
+	r.start = &startup{Deployment: d, options: map[string]string{}}
 	text := ""
 	if d.File != "" {
 		if text, err = r.readConf(d.File); err != nil {
@@ -124,8 +124,8 @@ func (r *reader) dataDir() string {
 	return filepath.Join(r.locate(location), dataSubdir)
 }
 
-// start is the state of one call of [Deployment.Prepare].
-type start struct {
+// startup is the state of one call of [Deployment.Prepare].
+type startup struct {
 	*Deployment
 	config.Translation
 	own         *config.Config    // the node's variables and flags

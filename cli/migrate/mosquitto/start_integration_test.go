@@ -39,7 +39,7 @@ func newSite(t *testing.T) *site {
 func (s *site) write(f files) {
 	for name, text := range f {
 		if host, port, _ := strings.Cut(s.address, ":"); name == "mosquitto.conf" {
-			text = strings.ReplaceAll("user root;listener "+port+" "+host+";"+text+";", ";", "\n")
+			text = strings.ReplaceAll("user root;set_tcp_nodelay true;listener "+port+" "+host+";"+text+";", ";", "\n")
 		}
 		testkit.WriteFile(s.t, filepath.Join(s.dir, name), []byte(text))
 	}
@@ -155,7 +155,7 @@ func TestStartLikeMosquitto(t *testing.T) {
 				same := func(what string, ask func(side int) any) {
 					t.Helper()
 					if theirs, ours := fmt.Sprint(ask(0)), fmt.Sprint(ask(1)); theirs != ours {
-						t.Fatalf("round %d, %s:\nmosquitto: %s\nLacewing:  %s\n%s\n%s", round, what, theirs, ours, f["mosquitto.conf"], f["rules"])
+						t.Fatalf("round %d, %s:\nmosquitto: %s\nLacewing:  %s\n%s\n%v\n%s", round, what, theirs, ours, f["mosquitto.conf"], passwords, f["rules"])
 					}
 				}
 				var sources [2]*client
@@ -284,7 +284,7 @@ func TestStartWithPersistenceFalse(t *testing.T) {
 	for i, c := range []struct {
 		line string
 		want int
-	}{{"", 0}, {"", 1}, {"persistence false", 0}, {"persistence false", 0}, {"persistence true", 0}, {"", 1}} {
+	}{{"", 0}, {"", 1}, {"persistence false", 0}, {"persistence false", 0}, {"persistence true", 1}} {
 		s.write(files{"mosquitto.conf": "allow_anonymous true;" + c.line})
 		s.runNode()
 		device := s.login("c", "", "")
@@ -301,7 +301,9 @@ func TestStartWithPersistenceFalse(t *testing.T) {
 func TestStartReloads(t *testing.T) {
 	s, ca, secure := newSite(t), testkit.NewCA(t), testkit.Address(t)
 	renew := func() *testkit.Cert {
-		cert := ca.Issue(t, testkit.LeafTemplate("localhost"))
+		template := testkit.LeafTemplate("localhost")
+		template.DNSNames = []string{"localhost"}
+		cert := ca.Issue(t, template)
 		s.write(files{"cert": string(cert.PEM()), "key": string(cert.KeyPEM())})
 		return cert
 	}

@@ -328,7 +328,7 @@ func mqttKeys() []Key {
 			Doc: "Whether the access rules of users (lacewing ctl acl user) apply. They can be edited while this key is off."},
 		{Name: "mqtt.cache_acl", Aliases: []string{"enable_acl_cache"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord, Guards: Nothing,
 			V2:  []V2{{App: "emqttd", Key: "mqtt.cache_acl", Datatype: enumWord}},
-			Doc: "Whether each connection caches its ACL decisions."},
+			Doc: "Whether each connection caches the ACL decisions that need a backend, or rules that cannot be indexed. With off, a dry run checks no published topics."},
 		{Name: "acl_cache_max_size", Type: Integer, Default: "32", Min: 1, Max: 65536, Hot: true, App: "emqx", Guards: Nothing,
 			Doc: "Maximum number of ACL decisions cached for each connection. A new decision evicts the oldest."},
 		{Name: "acl_cache_ttl", Type: Duration, Default: "1m", Min: 1, Hot: true, App: "emqx", Guards: Nothing,

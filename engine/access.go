@@ -142,8 +142,8 @@ type Authenticator interface {
 type Blocking interface{ Blocking() bool }
 
 // An Authorizer decides whether a client may publish to a topic or subscribe to a filter. It is called concurrently,
-// with no engine lock held, and must not block. The engine caches the results for each connection. To query an external
-// server, implement RuleSource or TopicSource instead.
+// with no engine lock held, and must not block. The engine caches the results for each connection, unless it is Cheap.
+// To query an external server, implement RuleSource or TopicSource instead.
 //
 // Its only method is Authorize(c *ClientInfo, action Action, topic string) Verdict.
 type Authorizer = permission.Authorizer
@@ -154,6 +154,7 @@ type (
 	TopicRule   = permission.TopicRule
 	RuleNamer   = permission.RuleNamer
 	AllowList   = permission.AllowList
+	Cheap       = permission.Cheap
 	ReplayAware = permission.ReplayAware
 	OptionAware = permission.OptionAware
 )

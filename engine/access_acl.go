@@ -22,8 +22,8 @@ func newACLKey(topic string, action Action) aclKey {
 	return aclKey{topic: topic, hash: uint32(maphash.String(topicSeed, topic)), action: action}
 }
 
-// aclCache caches the access control decisions of one connection. It is a list, which is compact for the many clients
-// that use few topics, and gains a map index when it grows.
+// aclCache caches the access control decisions of one connection that have needed a source or expensive rules. It is a list, which is
+// compact for the many clients that use few topics, and gains a map index when it grows.
 type aclCache struct {
 	mu   sync.Mutex
 	list []aclEntry
@@ -39,6 +39,8 @@ type aclCache struct {
 	epoch   uint32
 	cleared atomic.Uint32 // incremented when entries are invalidated, which ends the permits that were made from them
 
+	published recentTopics // for dry runs: the allowed topics that have no entry
+
 	access atomic.Pointer[clientAccess] // data from the login and from ACL sources; nil if there is none
 }
 
@@ -48,8 +50,8 @@ type aclEntry struct {
 	until int64 // instant at which the entry expires
 }
 
-// A permit is a Batch's copy of the last cached decision that allowed something. The messages of one read often have the same
-// topic, and the permit saves them the hash and the lock. It lasts no longer than the round, so it cannot outlive its entry.
+// A permit is a Batch's copy of the last decision that allowed something. The messages of one read often have the same
+// topic, and the permit saves them the lock and the rules. It lasts no longer than the round, so it needs no expiry.
 type permit struct {
 	cache   *aclCache // nil if there is no permit
 	topic   string
@@ -155,33 +157,29 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options permission
 	if cached && cache == nil {
 		cache = cacheOf(&c.acl)
 	}
-	key := newACLKey(topic, action)
-	key.options = options
-	changes := e.aclChanges.Load()
+	next := permit{cache: cache, topic: topic, action: action, options: options, changes: e.aclChanges.Load()}
 	if cached {
 		cache.mu.Lock()
-		if cache.changes != changes {
-			cache.catchUp(e, c, changes)
+		if cache.changes != next.changes {
+			cache.catchUp(e, c, next.changes)
 		}
-		if !cache.byOptions {
-			key.options = 0
-		}
-		if en := cache.find(key); en != nil && b.now < en.until {
-			allow := en.allow
+		next.cleared = cache.cleared.Load()
+		allow, found := cache.lookUp(&next, b.now)
+		cache.mu.Unlock()
+		if found {
 			if allow {
-				b.permit = permit{cache, topic, action, options, cache.cleared.Load(), changes}
+				b.permit = next
 			}
-			cache.mu.Unlock()
 			return allow
 		}
-		cache.mu.Unlock()
 	}
 	if b.described != c { // reused, because a client with many topics misses the cache each time (BenchmarkManyTopics)
 		c.describeTo(&b.info)
 		b.described = c
 	}
 	b.answers = packetAnswers{cache: &c.acl, now: b.now, until: math.MaxInt64}
-	d := e.decide(permission.Principal{Client: &b.info, Rules: c.loginRules()}, permission.Request{Name: topic, Action: action, Options: options}, &b.answers)
+	loginRules := c.loginRules()
+	d := e.decide(permission.Principal{Client: &b.info, Rules: loginRules}, permission.Request{Name: topic, Action: action, Options: options}, &b.answers)
 	if d.Stage == permission.Unanswered {
 		b.unknown = b.answers.lookup
 		return false
@@ -191,14 +189,40 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options permission
 	}
 	allow := d.Verdict == Allow
 	b.counts[AccessChecks]++
-	if cached && len(topic) <= maxCachedTopicLen {
-		cache.mu.Lock()
-		if cache.changes == changes {
-			cache.put(aclEntry{key, allow, min(b.answers.until, cfg.end(b.now))}, cfg.Size)
+	if !cached || len(topic) > maxCachedTopicLen {
+		return allow
+	}
+	policy := e.policy()
+	isCheap := !b.answers.isUsed && policy.HasCheapRules(loginRules)
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	switch {
+	case !isCheap && cache.changes == next.changes:
+		cache.put(aclEntry{cache.keyOf(&next), allow, min(b.answers.until, cfg.end(b.now))}, cfg.Size)
+	case isCheap && allow:
+		if b.permit = next; action == ActionPublish {
+			cache.published.add(topic)
 		}
-		cache.mu.Unlock()
 	}
 	return allow
+}
+
+// keyOf returns the key for the request of p. a.mu is held.
+func (a *aclCache) keyOf(p *permit) aclKey {
+	key := newACLKey(p.topic, p.action)
+	if a.byOptions {
+		key.options = p.options
+	}
+	return key
+}
+
+// lookUp returns the cached decision for the request of p. a.mu is held.
+func (a *aclCache) lookUp(p *permit, now int64) (allow, found bool) {
+	if len(a.list) == 0 { // it saves most clients the hash
+		return false, false
+	}
+	en := a.find(a.keyOf(p))
+	return en != nil && en.allow, en != nil && now < en.until
 }
 
 // end returns the instant at which a decision made at now expires.

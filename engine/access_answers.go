@@ -171,6 +171,7 @@ func (c *Conn) leaveAnswers() {
 	cache := c.acl.Load()
 	cache.mu.Lock()
 	cache.empty() // only a connection needs decisions
+	cache.published = nil
 	cache.mu.Unlock()
 	c.session.ensureAccess().left.Store(cache)
 }

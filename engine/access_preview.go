@@ -25,8 +25,8 @@ type AccessLoss struct {
 }
 
 // PreviewAccess reports what clients would lose if candidate replaced the named Authorizer, in the order of their
-// client IDs. It checks all subscriptions with their topics, the wills of connected clients, and the topics for which their decision
-// caches allow publishing. It changes nothing and queries no ACL source. It returns the number of sessions checked, and
+// client IDs. It checks all subscriptions with their topics, the wills of connected clients, and the topics that those have
+// recently published to. It changes nothing and queries no ACL source. It returns the number of sessions checked, and
 // the error of ctx.
 func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Authorizer, report func(AccessLoss)) (sessions int, err error) {
 	draft := slices.Clone(e.authorizers.values())
@@ -40,11 +40,12 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 		sessions++
 		x := e.subjectOf(s)
 		j := x.newJudge()
-		isWillAllowed := false
-		if will := x.info.WillTopic; will != "" {
-			f := j.decidePublish(will)
-			isWillAllowed = f.allowed || !f.isKnown()
+		isDeniedNow := func(name string) bool {
+			f := j.decidePublish(name)
+			return !f.allowed && f.isKnown()
 		}
+		isWillAllowed := x.info.WillTopic != "" && !isDeniedNow(x.info.WillTopic)
+		published := slices.DeleteFunc(x.listRecentTopics(), isDeniedNow) // the rules may have changed since
 		present := *x
 		x.policy.Entries = draft
 		add := func(loss AccessLoss, f finding) {
@@ -83,7 +84,7 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 			}
 			add(loss, j.decideSub(u))
 		}
-		for _, name := range x.listRecentTopics() {
+		for _, name := range published {
 			check(AccessLoss{Action: ActionPublish, Topic: name}, j.decidePublish(name))
 		}
 		if isWillAllowed {
@@ -121,11 +122,12 @@ func (x *subject) listRecentTopics() (published []string) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	published = a.published.list()
 	for _, en := range a.list {
 		if en.allow && en.action == ActionPublish {
 			published = append(published, en.topic)
 		}
 	}
 	slices.Sort(published)
-	return published
+	return slices.Compact(published)
 }

@@ -157,11 +157,13 @@ type packetAnswers struct {
 	now    int64
 	until  int64      // lowered to the instant at which the first of the answers expires
 	lookup *aclLookup // set if a source has to be queried first
+	isUsed bool       // the decision has reached a source
 }
 
 // Answer implements permission.Answers.
 func (p *packetAnswers) Answer(entry *permission.Entry, c *ClientInfo, r permission.Request) (permission.Answer, bool) {
 	s, a := sourceOf(entry), cacheOf(p.cache)
+	p.isUsed = true
 	h := a.ensureAccess()
 	a.mu.Lock()
 	defer a.mu.Unlock()

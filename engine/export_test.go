@@ -22,6 +22,9 @@ func ChecksDeliveries(e *Engine, id string) bool {
 	return e.sessionOf(id).permissions.Load().Listing() != nil
 }
 
+// CachedDecisions returns the number of entries in the cache of a connected client.
+func CachedDecisions(e *Engine, id string) int { return len(e.connOf(id).acl.Load().list) }
+
 // ForwardRound subscribes a client to filter, and returns a round of BenchmarkForward with its number of messages.
 func ForwardRound(b *testing.B, rules Authorizer, filter string, qos packet.QoS) (e *Engine, round func(), messages int) {
 	w := newWorld(b)

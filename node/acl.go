@@ -157,6 +157,7 @@ func (a *accessRules) Authorize(c *engine.ClientInfo, action engine.Action, topi
 var (
 	_ engine.RuleLister  = (*accessRules)(nil)
 	_ engine.OptionAware = (*accessRules)(nil)
+	_ engine.Cheap       = (*accessRules)(nil)
 )
 
 // OptionDependent implements engine.OptionAware.
@@ -166,6 +167,9 @@ func (a *accessRules) OptionDependent() bool { return a.inEffect().OptionDepende
 func (a *accessRules) AuthorizeWith(c *engine.ClientInfo, action engine.Action, topic string, qos packet.QoS, retain bool) engine.Verdict {
 	return a.chain().AuthorizeWith(c, action, topic, qos, retain)
 }
+
+// IsCheap implements engine.Cheap. The lists of users are short, so they do not count.
+func (a *accessRules) IsCheap() bool { return a.inEffect().IsCheap() }
 
 // AppendRules implements engine.RuleLister.
 func (a *accessRules) AppendRules(rules []engine.TopicRule, c *engine.ClientInfo) []engine.TopicRule {

@@ -71,6 +71,7 @@ type Rules struct {
 
 	hasExceptions bool // some rule depends on the QoS or the retain flag
 	hasAllowRule  bool
+	hasLongRule   bool // some rule has more than fewRules topics
 
 	withoutDollar atomic.Pointer[Rules] // caches WithoutDollar
 }
@@ -104,6 +105,7 @@ func (r *Rules) add(u rule) {
 	r.rules = append(r.rules, u)
 	r.withoutDollar.Store(nil)
 	r.hasExceptions = r.hasExceptions || u.except != exceptions{}
+	r.hasLongRule = r.hasLongRule || len(u.topics) > fewRules
 	if len(r.rules) <= fewRules {
 		return
 	}
@@ -114,6 +116,12 @@ func (r *Rules) add(u rule) {
 	for i := from; i < len(r.rules); i++ {
 		r.index.add(r.rules, int32(i))
 	}
+}
+
+// IsCheap implements engine.Cheap. It is false if the index cannot keep a request from checking many rules or topics
+// (BenchmarkLocalRules in package engine). r may be nil.
+func (r *Rules) IsCheap() bool {
+	return r == nil || !r.hasLongRule && (r.index == nil || !r.index.isCrowded)
 }
 
 type rule struct {
@@ -229,5 +237,6 @@ func Parse(name string, r io.Reader) (*Rules, error) {
 var (
 	_ engine.Authorizer  = (*Rules)(nil)
 	_ engine.RuleNamer   = (*Rules)(nil)
+	_ engine.Cheap       = (*Rules)(nil)
 	_ engine.ReplayAware = (*Rules)(nil)
 )

@@ -14,6 +14,7 @@ const fewRules = 16
 type index struct {
 	byUsername, byClientID names
 	general                ruleList // rules that are not limited to certain names
+	isCrowded              bool     // some topicIndex is
 }
 
 // A ruleList has the rules for the same clients.
@@ -64,13 +65,18 @@ func (x *index) bucket(n named) (map[string]ruleList, string) {
 // add indexes a rule. Rules must be added in ascending order.
 func (x *index) add(rules []rule, number int32) {
 	keys, _, ok := x.keys(rules[number].selector)
+	with := func(l ruleList) ruleList {
+		l = l.with(rules, number)
+		x.isCrowded = x.isCrowded || l.byTopic != nil && l.byTopic.isCrowded
+		return l
+	}
 	if !ok {
-		x.general = x.general.with(rules, number)
+		x.general = with(x.general)
 		return
 	}
 	for _, n := range keys {
 		m, key := x.bucket(n)
-		m[key] = m[key].with(rules, number)
+		m[key] = with(m[key])
 	}
 }
 

@@ -13,6 +13,7 @@ type topicIndex struct {
 	nodes      [][]int32 // the rule numbers of each node, in ascending order; the first node is the root
 	children   map[edge]int32
 	hasOverlap bool // a pattern can match a wildcard with a literal level
+	isCrowded  bool // a node has more than fewRules rules
 }
 
 type edge struct {
@@ -33,7 +34,7 @@ func newTopicIndex() *topicIndex {
 // add indexes a rule. Rules must be added in ascending order.
 func (x *topicIndex) add(number int32, u *rule) {
 	if u.topics == nil {
-		x.nodes[0] = append(x.nodes[0], number)
+		x.file(0, number)
 	}
 	for i := range u.topics {
 		x.hasOverlap = x.hasOverlap || u.topics[i].overlap
@@ -46,9 +47,14 @@ func (x *topicIndex) add(number int32, u *rule) {
 			}
 			node = child
 		}
-		if l := x.nodes[node]; len(l) == 0 || l[len(l)-1] != number {
-			x.nodes[node] = append(l, number)
-		}
+		x.file(node, number)
+	}
+}
+
+// file adds a rule to a node, unless it is there already.
+func (x *topicIndex) file(node, number int32) {
+	if l := x.nodes[node]; len(l) == 0 || l[len(l)-1] != number {
+		x.nodes[node], x.isCrowded = append(l, number), x.isCrowded || len(l) >= fewRules
 	}
 }
 

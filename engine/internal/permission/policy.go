@@ -135,6 +135,11 @@ func (p *Policy) DecideUnmatched(action Action, hasAllowList func() bool) Decisi
 	return Decision{p.NoMatch, ByDefault}
 }
 
+// HasCheapRules reports whether the local rules of the chain and those of a login, which may be nil, are all [Cheap].
+func (p *Policy) HasCheapRules(ofLogin Authorizer) bool {
+	return isCheap(ofLogin) && !slices.ContainsFunc(p.Entries, func(e Entry) bool { return !isCheap(e.Rules) })
+}
+
 // Evaluate returns the verdict of rules alone, which may be nil.
 func (p *Policy) Evaluate(rules Authorizer, c *ClientInfo, r Request) Verdict {
 	c, r, ok := p.Translate(c, r)

@@ -78,6 +78,14 @@ type RuleNamer interface {
 	RuleFor(c *ClientInfo, action Action, topic string) string
 }
 
+// A Cheap Authorizer can tell whether its decisions cost about as little as a lookup in a cache. Those are not cached.
+type Cheap interface{ IsCheap() bool }
+
+func isCheap(a Authorizer) bool {
+	cheap, ok := a.(Cheap)
+	return a == nil || ok && cheap.IsCheap()
+}
+
 // An AllowList is an Authorizer whose allow rules name all that a client may do. With Policy.AllowLists, a request of that client
 // is denied unless some entry of the chain allows it.
 type AllowList interface {

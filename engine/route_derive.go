@@ -198,20 +198,22 @@ func (d *Derivation) Publish(m *Message, direct bool) error {
 // derives reports whether derive has to be called for a message on the topic of en.
 func (b *Batch) derives(en *topicEntry) bool {
 	h := b.e.hooks.Load()
-	return h.deriver != nil && (en.matchedBy != h.derivers || en.match != nil)
+	return h.deriver != nil && en.matchesDeriver(h)
+}
+
+// matchesDeriver brings en.match up to date with the Deriver of h, and reports whether it has a result.
+func (en *topicEntry) matchesDeriver(h *hookSet) bool {
+	if en.matchedBy != h.derivers {
+		en.match, en.matchedBy = h.deriver.Match(en.topic), h.derivers
+	}
+	return en.match != nil
 }
 
 // derive passes m to the Deriver, and returns the limit at which m must be rejected, if any. Otherwise the caller must
 // publish m with the same publisher, which completes the joined messages.
 func (b *Batch) derive(m *Message, en *topicEntry, publisher qos2Packet, connection int64, refusable bool) limit {
 	h := b.e.hooks.Load()
-	if h.deriver == nil || b.direct {
-		return ""
-	}
-	if en.matchedBy != h.derivers {
-		en.match, en.matchedBy = h.deriver.Match(en.topic), h.derivers
-	}
-	if en.match == nil {
+	if h.deriver == nil || b.direct || !en.matchesDeriver(h) {
 		return ""
 	}
 	d := b.beginDerivation(m, publisher.isPersisted(), refusable && m.QoS > 0)

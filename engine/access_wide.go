@@ -75,17 +75,10 @@ func (s *Session) setParts(b *Batch, u *sub, parts Parts) {
 	if parts == u.parts() {
 		return
 	}
-	grown := -u.stored()
+	before := u.stored()
 	s.subs.count(u, -1)
 	s.e.router.setParts(u, parts)
-	s.mu.Lock()
-	if d := s.persisted.Load(); s.isPersistent() && !s.dead {
-		grown += u.stored()
-		d.subs += grown
-		s.e.durable.live.Add(grown)
-	}
-	s.putSub(b, u, u)
-	s.mu.Unlock()
+	s.noteParts(b, u, before)
 	s.subs.count(u, 1)
 	s.subState.set(subsChanged, true)
 	s.subState.set(subsCoverQueue, false)

@@ -616,6 +616,17 @@ func (s *Session) noteSuspension(b *Batch, u *sub, provisional bool) {
 	s.putSub(b, u, u)
 }
 
+// noteParts stores the changed parts of u. before is the stored size that u had.
+func (s *Session) noteParts(b *Batch, u *sub, before int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if d := s.persisted.Load(); s.isPersistent() && !s.dead {
+		d.subs += u.stored() - before
+		s.e.durable.live.Add(u.stored() - before)
+	}
+	s.putSub(b, u, u)
+}
+
 // endAssignments makes the subscriptions from an API those of the client, because they were meant for another user. s.subMu is held.
 func (s *Session) endAssignments(b *Batch) {
 	s.mu.Lock()

@@ -159,6 +159,14 @@ type (
 	OptionAware = permission.OptionAware
 )
 
+// An AccessRequest is one question to the access rules. Its Options are zero if the QoS and the retain flag are unknown.
+type AccessRequest = permission.Request
+
+// NewAccessRequest returns a request with known options.
+func NewAccessRequest(action Action, topic string, qos packet.QoS, retain bool) AccessRequest {
+	return AccessRequest{Name: topic, Action: action, Options: permission.OptionsOf(qos, retain)}
+}
+
 // AnyQoS stands for an unknown QoS in the calls of a TopicRule.
 const AnyQoS = permission.AnyQoS
 

@@ -201,7 +201,7 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options permission
 		cache.put(aclEntry{cache.keyOf(&next), allow, min(b.answers.until, cfg.end(b.now))}, cfg.Size)
 	case isCheap && allow:
 		if b.permit = next; action == ActionPublish {
-			cache.published.add(topic)
+			cache.published.add(topic, options)
 		}
 	}
 	return allow

@@ -102,15 +102,15 @@ func (p *Predictor) Access(action Action, name string) Prediction {
 // predictAnyOptions returns the prediction for QoS 0, or an unknown one if other options change its verdict.
 func predictAnyOptions(predict func(qos packet.QoS, retain bool) Prediction) Prediction {
 	first := predict(0, false)
-	for i := 1; i < 6 && first.Verdict != Ignore; i++ {
-		if predict(packet.QoS(i%3), i >= 3).Verdict != first.Verdict {
+	for qos, retain := range allOptions {
+		if (qos > 0 || retain) && first.Verdict != Ignore && predict(qos, retain).Verdict != first.Verdict {
 			first.Verdict, first.Missing = Ignore, "the QoS or the retain flag"
 		}
 	}
 	return first
 }
 
-// Subscribe predicts the result of a SUBSCRIBE with a filter as the client sends it. It does not run the hooks of plugins.
+// Subscribe predicts the result of a SUBSCRIBE with a filter as the client sends it. It is unknown if the hook of a plugin has a say.
 func (p *Predictor) Subscribe(sent string) Prediction {
 	e, c := p.x.s.e, &p.x.info
 	z, _ := e.Zone(c.Zone)
@@ -132,6 +132,9 @@ func (p *Predictor) Subscribe(sent string) Prediction {
 	})
 	if out.Verdict == Deny {
 		return out
+	}
+	if name := e.findSubscribeHook(c, bare); name != "" && out.Verdict == Allow {
+		out.Verdict, out.Missing = Ignore, name+", which may change or reject the subscription"
 	}
 	if _, code, reason := e.streamToReplay(bare); replay != nil && code.Failed() {
 		return refusedBy(out.Steps, "streams", reason)
@@ -319,10 +322,8 @@ func (p *Predictor) trace(who permission.Principal, r permission.Request) (d per
 			step.Err, p.direct.err = p.direct.err, nil
 		}
 		if namer, ok := entry.Rules.(RuleNamer); ok && v != Ignore {
-			// RuleFor knows no options, so it may find another rule than the one that has decided.
-			if c, own, _ := policy.Translate(who.Client, r); r.Action == ActionReplay || entry.Rules.Authorize(c, r.Action, own.Name) == v {
-				step.Rule = namer.RuleFor(c, r.Action, own.Name)
-			}
+			c, own, _ := policy.Translate(who.Client, r)
+			step.Rule = namer.RuleFor(c, own)
 		}
 		steps, began = append(steps, step), e.now()
 	})

@@ -4,8 +4,10 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
 // AccessLoss is something that a client would no longer be allowed to do; see [Engine.PreviewAccess].
@@ -40,11 +42,12 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 		sessions++
 		x := e.subjectOf(s)
 		j := x.newJudge()
-		isDeniedNow := func(name string) bool {
-			f := j.decidePublish(name)
+		isDeniedNow := func(r permission.Request) bool {
+			f := j.decidePublish(r)
 			return !f.allowed && f.isKnown()
 		}
-		isWillAllowed := x.info.WillTopic != "" && !isDeniedNow(x.info.WillTopic)
+		will, isWillAllowed := x.willRequest()
+		isWillAllowed = isWillAllowed && !isDeniedNow(will)
 		published := slices.DeleteFunc(x.listRecentTopics(), isDeniedNow) // the rules may have changed since
 		present := *x
 		x.policy.Entries = draft
@@ -62,7 +65,7 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 				return
 			}
 			if c, r, ok := x.policy.Translate(&x.info, f.denied); ok && namer != nil {
-				loss.Rule = namer.RuleFor(c, r.Action, r.Name)
+				loss.Rule = namer.RuleFor(c, r)
 			}
 			add(loss, f)
 		}
@@ -84,11 +87,15 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 			}
 			add(loss, j.decideSub(u))
 		}
-		for _, name := range published {
-			check(AccessLoss{Action: ActionPublish, Topic: name}, j.decidePublish(name))
+		lost := ""
+		for _, r := range published {
+			if f := j.decidePublish(r); !f.allowed && r.Name != lost { // a topic may appear with several options
+				lost = r.Name
+				check(AccessLoss{Action: ActionPublish, Topic: r.Name}, f)
+			}
 		}
 		if isWillAllowed {
-			check(AccessLoss{Action: ActionPublish, Will: true, Topic: x.info.WillTopic}, j.decidePublish(x.info.WillTopic))
+			check(AccessLoss{Action: ActionPublish, Will: true, Topic: will.Name}, j.decidePublish(will))
 		}
 	})
 	return sessions, ctx.Err()
@@ -110,12 +117,41 @@ func (x *subject) listNewlyWithheld(allowed []grantedSub, present *subject, acti
 	}
 }
 
-func (j *judge) decidePublish(name string) finding {
-	return j.decide(slices.Values([]permission.Request{{Name: name, Action: ActionPublish}}))
+// decidePublish returns the finding for a message. A denial is uncertain if the options are unknown, and some would be allowed.
+func (j *judge) decidePublish(r permission.Request) finding {
+	f := j.decide(slices.Values([]permission.Request{r}))
+	if !f.allowed && r.Options == 0 {
+		for qos, retain := range allOptions {
+			f.missing = f.missing || j.decidePublish(NewAccessRequest(r.Action, r.Name, qos, retain)).allowed
+		}
+	}
+	return f
 }
 
-// listRecentTopics returns the sorted topics that a connected client was recently allowed to publish to.
-func (x *subject) listRecentTopics() (published []string) {
+// allOptions yields each combination of a QoS and a retain flag.
+func allOptions(yield func(packet.QoS, bool) bool) {
+	for i := range 6 {
+		if !yield(packet.QoS(i%3), i >= 3) {
+			return
+		}
+	}
+}
+
+// willRequest returns the request for the will of a connected client, if it has one.
+func (x *subject) willRequest() (r permission.Request, exists bool) {
+	if x.conn == nil {
+		return r, false
+	}
+	x.conn.mu.Lock()
+	defer x.conn.mu.Unlock()
+	if x.conn.will == nil {
+		return r, false
+	}
+	return x.conn.will.request(), true
+}
+
+// listRecentTopics returns what a connected client was recently allowed to publish, sorted by topic.
+func (x *subject) listRecentTopics() (published []permission.Request) {
 	a := x.answers.cache.Load()
 	if a == nil {
 		return nil
@@ -125,9 +161,9 @@ func (x *subject) listRecentTopics() (published []string) {
 	published = a.published.list()
 	for _, en := range a.list {
 		if en.allow && en.action == ActionPublish {
-			published = append(published, en.topic)
+			published = append(published, permission.Request{Name: en.topic, Action: ActionPublish, Options: en.options})
 		}
 	}
-	slices.Sort(published)
-	return slices.Compact(published)
+	slices.SortStableFunc(published, func(a, b permission.Request) int { return strings.Compare(a.Name, b.Name) })
+	return published
 }

@@ -14,12 +14,13 @@ func TestRecentTopicsKeepTheLastThatFit(t *testing.T) {
 	for range 5000 {
 		name := strings.Repeat(string(rune('a'+random.IntN(3))), 1+random.IntN([]int{3, 40, 40, 300}[random.IntN(4)]))
 		if !slices.Contains(want, name) {
-			for want = append(want, name); len(want) > 1 && len(strings.Join(want, " ")) >= maxRecentBytes; {
+			for want = append(want, name); len(want) > 1 && len(strings.Join(want, "  "))+2 > maxRecentBytes; {
 				want = want[1:]
 			}
 		}
-		if recent.add(name); !slices.Equal(recent.list(), want) || cap(recent) > 301 {
-			t.Fatalf("after %q: got %q in %d bytes, want %q", name, recent.list(), cap(recent), want)
+		recent.add(name, 0)
+		if !slices.EqualFunc(recent.list(), want, func(r AccessRequest, name string) bool { return r.Name == name }) || cap(recent) > 302 {
+			t.Fatalf("after %q: got %v in %d bytes, want %q", name, recent.list(), cap(recent), want)
 		}
 	}
 }

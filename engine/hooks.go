@@ -30,6 +30,9 @@ type Hooks struct {
 	// Subscribe is called for each filter of a SUBSCRIBE packet, and may veto it or change the fields of s. It is not
 	// called for Engine.Subscribe.
 	Subscribe func(c *ClientInfo, s *Subscription) packet.ReasonCode
+	// AffectsSubscription reports whether Subscribe might veto or change a filter, which makes a prediction unknown. It must have no effect.
+	// If it is nil, Subscribe is assumed only to observe.
+	AffectsSubscription func(c *ClientInfo, filter string) bool
 	// Unsubscribing is called for each filter of an UNSUBSCRIBE packet, whether or not the subscription exists. It may
 	// veto the operation or change s.Filter and s.Share, which are the only fields set. After a veto the client keeps
 	// the subscription; MQTT 3.x has no way to report that.

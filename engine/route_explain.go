@@ -232,16 +232,32 @@ type HookStep struct {
 	Why     string
 }
 
+// namedHooks returns the hooks in their order, and their names.
+func (e *Engine) namedHooks() (list []*Hooks, names []string) {
+	t := &e.hooks
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, h := range t.list {
+		list, names = append(list, h), append(names, t.name[h])
+	}
+	return list, names
+}
+
+// findSubscribeHook returns the name of the first hook that might veto or change a subscription, or "".
+func (e *Engine) findSubscribeHook(c *ClientInfo, filter string) string {
+	list, names := e.namedHooks()
+	for i, h := range list {
+		if h.AffectsSubscription != nil && h.AffectsSubscription(c, filter) {
+			return names[i]
+		}
+	}
+	return ""
+}
+
 // ForeseeHooks predicts the effect of the Publish hooks on m, up to the first one that consumes or rejects it. It
 // updates m.Topic if a hook would rewrite it. Hooks that are known to have no effect are omitted.
 func (e *Engine) ForeseeHooks(m *Message) (steps []HookStep) {
-	t := &e.hooks
-	t.mu.Lock()
-	list, names := slices.Clone(t.list), make([]string, 0, len(t.list))
-	for _, h := range list {
-		names = append(names, t.name[h])
-	}
-	t.mu.Unlock()
+	list, names := e.namedHooks()
 	for i, h := range list {
 		if h.Publish == nil {
 			continue

@@ -183,8 +183,8 @@ func (a *accessRules) DecidesReplay() bool { return true }
 func (a *accessRules) Confines(c *engine.ClientInfo) bool { return a.chain().Confines(c) }
 
 // RuleFor implements engine.RuleNamer.
-func (a *accessRules) RuleFor(c *engine.ClientInfo, action engine.Action, topic string) string {
-	return a.chain().RuleFor(c, action, topic)
+func (a *accessRules) RuleFor(c *engine.ClientInfo, r engine.AccessRequest) string {
+	return a.chain().RuleFor(c, r)
 }
 
 // GrantsByName implements engine.NameDependent.

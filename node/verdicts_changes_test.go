@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -171,7 +172,7 @@ func TestVerdictForDepartedPublisher(t *testing.T) {
 		{object{"topic": "plant/x", "publisher": "pump"}, []string{"arrives:yes", `as it last did, as user "pump" from 127.0.0.1`}},
 		{object{"topic": "local/x", "publisher": "pump"}, []string{"arrives:yes"}},
 		{object{"topic": "plant/secret", "publisher": "pump"}, []string{"arrives:no", ":2: {deny"}},
-		{object{"topic": "plant/x", "publisher": "new"}, []string{"arrives:unsure", "depends on the client's username"}},
+		{object{"topic": "plant/x", "publisher": "new"}, []string{"arrives:unsure", "depends on the client's username", "the rules deny it", ":5: {deny"}},
 		{object{"topic": "local/x", "publisher": "new", "username": "pump"}, []string{"arrives:unsure", "depends on the client's IP address"}},
 		{object{"topic": "other", "publisher": "new"}, []string{"arrives:no", ":5: {deny"}},
 		{object{"topic": "$delayed/10/plant/x", "publisher": "pump"}, []string{"arrives:later"}},
@@ -205,6 +206,31 @@ func TestVerdictsOnQuotasAndStreams(t *testing.T) {
 	awaitText(t, n, "events?client_id=token", "username:(token)")
 }
 
+func TestDryRunUsesOptionsOfMessagesAndWills(t *testing.T) {
+	t.Parallel()
+	n := start(t, nil)
+	lacewingAPI(t, n, 200, "PUT", "acl", object{"text": `{allow, all}.`})
+	c := connect(t, n, "c", func(c *packet.Connect) { c.Will = &packet.Will{Topic: "will", QoS: 1} })
+	c.publish(t, "a", 1, false, "x")
+	for _, c := range []struct{ rules, want string }{
+		{`{deny, all, {publish, [{retain, true}]}, ["#"]}. {allow, all}.`, "clients:0"},
+		{`{allow, all, {publish, [{qos, 1}]}, ["#"]}. {deny, all}.`, "clients:0"},
+		{`{deny, all, {publish, [{qos, 1}]}, ["will"]}. {allow, all}.`, "topic:will"},
+		{`{deny, all, {publish, [{retain, false}]}, ["a"]}. {allow, all}.`, "topic:a"},
+	} {
+		wantTexts(t, lacewingAPI(t, n, 200, "POST", "acl/dry_run", object{"text": c.rules}), c.want)
+	}
+}
+
+func TestVerdictOnSubscriptionThatAHookMayReject(t *testing.T) {
+	t.Parallel()
+	n := start(t, nil)
+	n.Engine().AddHooks("filter", engine.Hooks{AffectsSubscription: func(_ *engine.ClientInfo, filter string) bool { return filter == "a" }})
+	for name, want := range map[string]string{"a": "depends_on:filter, which may", "b": "subscribe:map[allowed:true"} {
+		wantTexts(t, lacewingAPI(t, n, 200, "POST", "auth/test", object{"client_id": "c", "topic": name}), want)
+	}
+}
+
 func TestVerdictOnRuleWithQoS(t *testing.T) {
 	t.Parallel()
 	n := start(t, nil)
@@ -212,8 +238,8 @@ func TestVerdictOnRuleWithQoS(t *testing.T) {
 	wantTexts(t, lacewingAPI(t, n, 200, "POST", "auth/test", object{"client_id": "c", "topic": "a"}), "depends_on:the QoS")
 	c := connect(t, n, "c", withSession)
 	c.subscribe(t, "a", 1)
-	for qos, want := range []string{"arrives:yes", "arrives:no"} {
-		wantTexts(t, lacewingAPI(t, n, 200, "POST", "explain", object{"topic": "a", "publisher": "c", "receiver": "c", "qos": qos}), want)
+	for qos, want := range [][]string{{"arrives:yes"}, {"arrives:no", ":1: {deny"}} {
+		wantTexts(t, lacewingAPI(t, n, 200, "POST", "explain", object{"topic": "a", "publisher": "c", "receiver": "c", "qos": qos}), want...)
 		if err := c.Publish("a", packet.QoS(qos), false, "x"); (err == nil) != (qos == 0) {
 			t.Errorf("QoS %d: got %v", qos, err)
 		}

@@ -170,8 +170,9 @@ func (r *Rules) Authorize(c *engine.ClientInfo, action engine.Action, name strin
 
 // RuleFor returns the location and text of the first matching rule. It returns "" if no rule matches or the rules did
 // not come from a file.
-func (r *Rules) RuleFor(c *engine.ClientInfo, action engine.Action, name string) string {
-	if i := r.First(c, action, name); i >= 0 && i < len(r.sources) {
+func (r *Rules) RuleFor(c *engine.ClientInfo, q engine.AccessRequest) string {
+	qos, retain := q.Options.Unpack()
+	if i := r.first(c, q.Action, q.Name, options{q.Options != 0, retain, qos}); i >= 0 && i < len(r.sources) {
 		return (&Error{r.name, r.sources[i].Line, clipText(r.sources[i].Text)}).Error()
 	}
 	return ""

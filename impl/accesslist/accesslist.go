@@ -147,8 +147,14 @@ func (c Chain) decide(client *engine.ClientInfo, check func(*acl.Rules) engine.V
 }
 
 // check returns the verdict, and the list that has decided, or nil.
-func (c Chain) check(client *engine.ClientInfo, action engine.Action, topic string) (engine.Verdict, *raftstore.AccessList) {
-	verdictOf := func(r *acl.Rules) engine.Verdict { return c.Style.forTopic(r, topic).Authorize(client, action, topic) }
+func (c Chain) check(client *engine.ClientInfo, q engine.AccessRequest) (engine.Verdict, *raftstore.AccessList) {
+	verdictOf := func(r *acl.Rules) engine.Verdict {
+		if r = c.Style.forTopic(r, q.Name); q.Options == 0 {
+			return r.Authorize(client, q.Action, q.Name)
+		}
+		qos, retain := q.Options.Unpack()
+		return r.AuthorizeWith(client, q.Action, q.Name, qos, retain)
+	}
 	return c.decideWithNext(client, verdictOf, func() engine.Verdict { return verdictOf(c.Next) })
 }
 
@@ -166,7 +172,7 @@ func (c Chain) decideWithNext(client *engine.ClientInfo, check func(*acl.Rules) 
 
 // Authorize implements engine.Authorizer.
 func (c Chain) Authorize(client *engine.ClientInfo, action engine.Action, topic string) engine.Verdict {
-	v, _ := c.check(client, action, topic)
+	v, _ := c.check(client, engine.AccessRequest{Name: topic, Action: action})
 	return v
 }
 
@@ -175,10 +181,7 @@ func (c Chain) OptionDependent() bool { return c.Next.OptionDependent() }
 
 // AuthorizeWith implements engine.OptionAware.
 func (c Chain) AuthorizeWith(client *engine.ClientInfo, action engine.Action, topic string, qos packet.QoS, retain bool) engine.Verdict {
-	verdictOf := func(r *acl.Rules) engine.Verdict {
-		return c.Style.forTopic(r, topic).AuthorizeWith(client, action, topic, qos, retain)
-	}
-	v, _ := c.decideWithNext(client, verdictOf, func() engine.Verdict { return verdictOf(c.Next) })
+	v, _ := c.check(client, engine.NewAccessRequest(action, topic, qos, retain))
 	return v
 }
 
@@ -226,15 +229,15 @@ func (c Chain) Confines(client *engine.ClientInfo) bool {
 }
 
 // RuleFor implements engine.RuleNamer.
-func (c Chain) RuleFor(client *engine.ClientInfo, action engine.Action, topic string) string {
-	_, l := c.check(client, action, topic)
+func (c Chain) RuleFor(client *engine.ClientInfo, q engine.AccessRequest) string {
+	_, l := c.check(client, q)
 	if l == nil {
-		return c.Style.forTopic(c.Next, topic).RuleFor(client, action, topic)
+		return c.Style.forTopic(c.Next, q.Name).RuleFor(client, q)
 	}
 	if _, err := Compile(l.Rules); err != nil {
 		return fmt.Sprintf("%s, which this release cannot read: %v", Describe(l.Username), err)
 	}
-	i := c.Style.forTopic(compiled(l), topic).First(client, action, topic)
+	i := c.Style.forTopic(compiled(l), q.Name).First(client, q.Action, q.Name)
 	r := l.Rules[i]
 	return fmt.Sprintf("%s, rule %d: %s %s %.200s", Describe(l.Username), i+1, r.Permission, r.Action, r.Topic)
 }

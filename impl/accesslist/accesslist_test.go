@@ -62,7 +62,7 @@ func TestChain(t *testing.T) {
 		{"newer", false, engine.ActionPublish, "news", `deny the list of user "newer", which this release cannot read`},
 	} {
 		client := &engine.ClientInfo{Username: c.username, HasUsername: c.username != "", FoldUsername: c.folds}
-		if got := fmt.Sprint(chain.Authorize(client, c.action, c.topic), " ", chain.RuleFor(client, c.action, c.topic)); !strings.HasPrefix(got, c.want) {
+		if got := fmt.Sprint(chain.Authorize(client, c.action, c.topic), " ", chain.RuleFor(client, engine.AccessRequest{Name: c.topic, Action: c.action})); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}

@@ -492,7 +492,11 @@ func (m *Monitor) mayPublish(w *messagePath, p *engine.Predictor, name string) {
 		s := say(api.StepOutcomeEnds, "the client may not publish to %s", name)
 		s.Rule, s.Advice = ruleOf(out.Steps), adviceFor(out.Steps, "change the rule; the client's cached decision applies until it expires (acl_cache_ttl)")
 	default:
-		say(api.StepOutcomeUnsure, "whether the client may publish to %s depends on %s", name, out.Missing).Advice = sprintfPtr(testLoginAdvice)
+		s := say(api.StepOutcomeUnsure, "whether the client may publish to %s depends on %s", name, out.Missing)
+		s.Advice = sprintfPtr(testLoginAdvice)
+		if len(out.Steps) > 0 && out.Steps[len(out.Steps)-1].Verdict == engine.Deny {
+			s.Message, s.Rule = s.Message+"; with what is known, the rules deny it", ruleOf(out.Steps)
+		}
 	}
 }
 

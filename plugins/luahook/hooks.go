@@ -56,6 +56,7 @@ func (p *Scripts) hooks(e event) (h engine.Hooks) {
 		h.ClientDisconnected = func(c engine.ClientInfo, reason string) { p.notify(e, names(&c), lua.LString(reason)) }
 	case onSubscribe:
 		h.Subscribe = checkFilter
+		h.AffectsSubscription = func(_ *engine.ClientInfo, filter string) bool { return !hidden(filter) }
 	case onUnsubscribe:
 		h.Unsubscribing = checkFilter
 	case onSubscribed:

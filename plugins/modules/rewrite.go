@@ -160,6 +160,10 @@ func rewriteHooks(current func() *modules) engine.Hooks {
 			s.Filter = to
 			return packet.Success
 		},
+		AffectsSubscription: func(c *engine.ClientInfo, filter string) bool {
+			_, matches := current().rewrite(filter, c.OwnNames())
+			return matches
+		},
 		Unsubscribing: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
 			if to, ok := current().rewrite(s.Filter, c.OwnNames()); ok && topic.ValidFilter(to) {
 				s.Filter = to

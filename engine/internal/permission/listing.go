@@ -203,7 +203,7 @@ func (l *Listing) describe(i int, name string) string {
 // NameDenial names the rule of list that denies a subscription to name. It returns otherwise if list cannot, or has changed since.
 func NameDenial(list Authorizer, otherwise string, c *ClientInfo, name string) string {
 	if namer, ok := list.(RuleNamer); ok && list.Authorize(c, ActionSubscribe, name) == Deny {
-		return cmp.Or(namer.RuleFor(c, ActionSubscribe, name), otherwise)
+		return cmp.Or(namer.RuleFor(c, Request{Name: name, Action: ActionSubscribe}), otherwise)
 	}
 	return otherwise
 }

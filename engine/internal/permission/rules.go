@@ -75,7 +75,7 @@ const AnyQoS packet.QoS = 3
 
 // A RuleNamer is an Authorizer that can report which of its rules decides a request.
 type RuleNamer interface {
-	RuleFor(c *ClientInfo, action Action, topic string) string
+	RuleFor(c *ClientInfo, r Request) string
 }
 
 // A Cheap Authorizer can tell whether its decisions cost about as little as a lookup in a cache. Those are not cached.

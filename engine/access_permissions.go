@@ -105,9 +105,7 @@ func (s *Session) addGrant(u *sub) {
 	c, old := s.conn.Load(), s.permissions.Load()
 	l := old.Listing()
 	if c == nil { // the next login judges u
-		if l != nil {
-			s.permissions.Store(old.With(wholeGrant(l, u)))
-		}
+		s.restoreGrant(u)
 		return
 	}
 	if !c.ofClient() || c.bypassesRules() || s.e.followsOriginal() || l == nil && !u.hasWildcard() && !s.e.hasSources() {

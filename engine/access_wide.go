@@ -84,7 +84,7 @@ func (s *Session) setParts(b *Batch, u *sub, parts Parts) {
 	s.subState.set(subsCoverQueue, false)
 }
 
-// restoreGrant limits a session that was restored or has moved here to the stored parts of its wide filters, until its client returns.
+// restoreGrant limits a session that was restored, imported or moved here to the stored parts of its wide filters, until its client returns.
 // u is about to be added. s.subMu is held, or s is not yet shared.
 func (s *Session) restoreGrant(u *sub) {
 	p := s.permissions.Load()

@@ -33,7 +33,8 @@ type ImportedSession struct {
 	ClientID, Username string
 	Ends               time.Time // when it expires unless its client connects; zero means never
 	Subscriptions      []Subscription
-	Queue              []*Message // oldest first, each with the QoS and the RETAIN flag of its delivery
+	Parts              map[string]Parts // of the subscriptions with wide filters, by their names
+	Queue              []*Message       // oldest first, each with the QoS and the RETAIN flag of its delivery
 }
 
 // Imported is the result of [Engine.ImportSession].
@@ -70,9 +71,12 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 	b := e.borrowBatch()
 	defer b.release()
 	for _, u := range x.Subscriptions {
+		parts := x.Parts[u.Name()]
 		u.Share, u.Filter, _, _ = topic.ParseShare(u.Name())
 		u.RetainHandling = packet.RetainSendNever
-		if _, code := e.addSub(b, s, u); !code.Failed() {
+		added := newSub(s, u)
+		added.storeParts(parts)
+		if _, code := e.addSubOf(b, nil, added, nil); !code.Failed() {
 			done.Subscriptions++
 		}
 	}
@@ -94,7 +98,7 @@ func (x *ImportedSession) validate() error {
 	for _, u := range x.Subscriptions {
 		_, filter, _, ok := topic.ParseShare(u.Name())
 		bare, _ := topic.CutLocal(filter)
-		if !ok || !packet.ValidText(u.Name()) || !topic.ValidFilter(bare) || !u.QoS.Valid() || u.ID > packet.MaxSubscriptionID {
+		if !ok || !packet.ValidText(u.Name()) || !topic.ValidFilter(bare) || !u.QoS.Valid() || u.ID > packet.MaxSubscriptionID || !x.Parts[u.Name()].IsValid() {
 			return fmt.Errorf("subscription %.80q: %w", u.Name(), ErrBadTopic)
 		}
 	}

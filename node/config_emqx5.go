@@ -126,6 +126,13 @@ func (n *Node) checkRuntimeRestrictions(cfg *config.Config) error {
 // HasImportedDatabase reports whether the node of a data directory no longer needs the database of EMQX 5 or mosquitto.
 func HasImportedDatabase(dir string) bool { return dataDir{dir}.has(importedEMQX5File) }
 
+// HasChangedSinceImport reports whether the file at path is newer than the import of a database into dir.
+func HasChangedSinceImport(dir, path string) bool {
+	marker, markerErr := os.Stat(dataDir{dir}.file(importedEMQX5File))
+	file, err := os.Stat(path)
+	return markerErr == nil && err == nil && file.ModTime().After(marker.ModTime())
+}
+
 var errImporting = errors.New("the node does not accept clients until it has imported the database of the previous broker")
 
 // startupData returns what the node imports from the files of EMQX 5 or mosquitto.

@@ -1949,6 +1949,11 @@ components:
         retain_as_published: {type: boolean, x-go-type-skip-optional-pointer: true}
         retain_handling: {type: integer, format: uint8, maximum: 2, x-go-type-skip-optional-pointer: true}
         id: {type: integer, format: uint32, x-go-type-skip-optional-pointer: true}
+        parts:
+          type: array
+          items: {type: string}
+          description: 'The granted parts of a wide filter, to which the session is limited until its client connects.'
+          x-go-type-skip-optional-pointer: true
 
     ImportDelayed:
       type: object

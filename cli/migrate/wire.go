@@ -96,7 +96,7 @@ func addSession(b *api.ImportBatch, s inventory.Session) (bytes int) {
 	for _, u := range s.Subscriptions {
 		out.Subscriptions = append(out.Subscriptions, api.ImportSubscription{
 			Filter: u.Filter, Share: u.Share, Qos: uint8(u.QoS), NoLocal: u.NoLocal,
-			RetainAsPublished: u.RetainAsPublished, RetainHandling: u.RetainHandling, Id: u.ID,
+			RetainAsPublished: u.RetainAsPublished, RetainHandling: u.RetainHandling, Id: u.ID, Parts: s.Parts[u.Name()].List(),
 		})
 		bytes += itemBytes + len(u.Filter)
 	}

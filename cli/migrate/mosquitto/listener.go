@@ -117,7 +117,7 @@ func (r *reader) listeners() (zones []string) {
 			name = "port" + l.port // a new line in the file must not give stored sessions the zone of another listener
 		}
 		key := "listener." + kind + ".external"
-		if l != r.mainListener(kind) {
+		if !r.isMain(l) {
 			key = "listener." + kind + "." + name
 		}
 		if !r.put(l.label(), key, l.address()) {
@@ -136,6 +136,19 @@ func (r *reader) listeners() (zones []string) {
 		}
 	}
 	return zones
+}
+
+// isMain reports whether l gets the name external. A reload keeps that choice, because a listener with a new name loses its clients.
+func (r *reader) isMain(l *listener) bool {
+	kind, s := l.kind(), r.start
+	if s == nil {
+		return l == r.mainListener(kind)
+	}
+	if s.mainLabels == nil {
+		s.mainLabels = map[string]string{}
+	}
+	s.mainLabels[kind] = cmp.Or(s.mainLabels[kind], r.mainListener(kind).label())
+	return l.label() == s.mainLabels[kind]
 }
 
 // mainListener returns the listener of a type that gets the name external. If the node has its own address for that

@@ -16,7 +16,7 @@ const (
 	authPlugin  = "auth_username"
 	maxUsername = 1024 // longest username that a node stores, in bytes
 
-	duplicateUser = "duplicate username: the first entry applies"
+	duplicateUser = "duplicate username: an earlier entry applies"
 )
 
 // passwords reads one of mosquitto's password files.
@@ -25,6 +25,12 @@ func (r *reader) passwords(file, text string) { r.passwordLines(file, text, pars
 // passwordLines reads lines of the form NAME:PASSWORD.
 func (r *reader) passwordLines(file, text string, parse func(string) (inventory.Password, bool)) {
 	r.whole(inventory.Users, file, 0, "")
+	last := map[string]int{} // the last line with a hash for each user, which mosquitto 2.0 uses; 2.1 does not start
+	for n, line := range lines(text) {
+		if name, rest, _ := strings.Cut(line, ":"); strings.Contains(rest, "$") {
+			last[trim(name)] = n
+		}
+	}
 	for n, line := range lines(text) {
 		name, rest, hasColon := strings.Cut(line, ":")
 		if !hasColon && r.start != nil {
@@ -34,6 +40,10 @@ func (r *reader) passwordLines(file, text string, parse func(string) (inventory.
 		secret, _, _ := strings.Cut(rest, ":")
 		p, ok := parse(trim(secret))
 		place, plain := r.rowName(fmt.Sprintf("%s:%d", file, n)), ok && p.Algo == "plain"
+		if last[trim(name)] > n {
+			r.left(inventory.Users, place, 1, "duplicate username: the last entry applies, as in mosquitto 2.0", "")
+			continue
+		}
 		switch why := r.addUser(trim(name), p, ok && !plain); {
 		case why == "":
 			r.whole(inventory.Users, file, 1, "")

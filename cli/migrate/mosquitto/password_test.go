@@ -4,6 +4,7 @@ import (
 	"crypto/pbkdf2"
 	"crypto/sha512"
 	"encoding/base64"
+	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
@@ -25,6 +26,14 @@ func TestPasswords(t *testing.T) {
 	equal(t, "hashes", algos, []string{"sha512-suffix", "pbkdf2-sha512", "pbkdf2-sha512", "argon2id"})
 	equal(t, "left", counted(inv, inventory.Users, inventory.Left, ""), 7)
 	equal(t, "plugins", inv.Plugins, []string{authPlugin})
+}
+
+func TestLastEntryOfAUserApplies(t *testing.T) {
+	first, _, _ := strings.Cut(sample(t, "passwd"), "\n")
+	name, _, _ := strings.Cut(first, ":")
+	last := name + ":$7$5$AAAA$" + base64.StdEncoding.EncodeToString(make([]byte, sha512.Size))
+	inv := read(t, tree(t, files{"mosquitto.conf": "password_file passwd", "passwd": first + "\n" + last}))
+	equal(t, "users and iterations", []int{len(inv.Users), inv.Users[0].Password.Iterations}, []int{1, 5})
 }
 
 func TestGoAuthUsers(t *testing.T) {

@@ -56,7 +56,8 @@ func (s *dbImporter) session(c *dbClient) {
 		s.skipSession(c, s.file, "the session has expired", "")
 	default:
 		v := s.accessOf(c)
-		out := inventory.Session{ClientID: c.id, Username: c.user, Subscriptions: s.subscriptions(c, v), Queue: s.queue(c, v)}
+		out := inventory.Session{ClientID: c.id, Username: c.user, Queue: s.queue(c, v)}
+		out.Subscriptions, out.Parts = s.subscriptions(c, v)
 		if c.expiresAt != 0 && c.expiresAt < math.MaxUint32 { // mosquitto stores "never" as the current time plus MaxUint32
 			out.Ends = time.Unix(c.expiresAt, 0)
 		}
@@ -83,8 +84,8 @@ func (s *dbImporter) skipSession(c *dbClient, name, why, todo string) {
 }
 
 // subscriptions returns a client's subscriptions, narrowed to the topics that it may read, so that an offline
-// session queues no others.
-func (s *dbImporter) subscriptions(c *dbClient, v readAccess) (out []engine.Subscription) {
+// session queues no others. A start keeps a wider filter, and returns its granted parts.
+func (s *dbImporter) subscriptions(c *dbClient, v readAccess) (out []engine.Subscription, granted map[string]engine.Parts) {
 	const kind, again = inventory.Subscriptions, "have the client subscribe again, to topics that it may read"
 	places := map[string]int{}
 	add := func(sub engine.Subscription) bool {
@@ -102,9 +103,16 @@ func (s *dbImporter) subscriptions(c *dbClient, v readAccess) (out []engine.Subs
 			continue
 		}
 		parts := narrow(v.read, sub.Filter, s.start != nil) // the node of a migration may have other rules
-		if v.all || slices.Contains(parts, sub.Filter) {
+		isWhole := v.all || slices.Contains(parts, sub.Filter)
+		if isWide := !isWhole && len(parts) > 0 && s.start != nil; isWhole || isWide {
 			if add(sub) {
 				s.whole(kind, s.file, 1, "")
+			}
+			if isWide {
+				if granted == nil {
+					granted = map[string]engine.Parts{}
+				}
+				granted[sub.Name()] = engine.NewParts(parts)
 			}
 			continue
 		}
@@ -120,7 +128,7 @@ func (s *dbImporter) subscriptions(c *dbClient, v readAccess) (out []engine.Subs
 			}
 		}
 	}
-	return out
+	return out, granted
 }
 
 // parseShare splits the share group off a subscription's filter, or returns why the subscription cannot be migrated.

@@ -107,8 +107,8 @@ func (r *reader) packetSize() {
 	size, payload := min(r.limit("max_packet_size", 0), packet.MaxPacket), min(r.limit("message_size_limit", 0), packet.MaxPacket)
 	switch {
 	case payload > 0:
-		r.setApproximate("message_size_limit, max_packet_size", key, strconv.Itoa(min(payload+packet.MaxString, cmp.Or(size, packet.MaxPacket))),
-			"increased to leave room for the topic, because the limit applies to the whole packet")
+		r.setApproximate("message_size_limit", key, strconv.Itoa(min(payload+packet.MaxString, cmp.Or(size, packet.MaxPacket))),
+			"the limit applies to the whole packet and has 64 KB more for the topic, and a client that exceeds it is disconnected")
 	case size > 0:
 		r.set("max_packet_size", key, strconv.Itoa(size))
 	default:

@@ -44,6 +44,7 @@ type Deployment struct {
 	mu           sync.Mutex
 	texts        map[string]string // guarded by mu: the configuration files as they were last read
 	hadListeners bool              // guarded by mu
+	mainLabels   map[string]string // guarded by mu: for each type, the label of the listener that got the name external
 }
 
 // parse returns a reader that has read the configuration, but none of the files that it refers to. d.mu is held.
@@ -130,7 +131,8 @@ type startup struct {
 	config.Translation
 	own         *config.Config    // the node's variables and flags
 	options     map[string]string // the option that each key comes from
-	hasImported bool              // the node no longer needs mosquitto.db
+	dataDir     string
+	hasImported bool // the node no longer needs mosquitto.db
 }
 
 // Prepare returns the options with which [config.Load] applies the deployment, and the inventory with its users and stored data. Errors
@@ -158,7 +160,7 @@ func (d *Deployment) Prepare(table *config.Table, o config.LoadOptions) (_ confi
 		dir = cmp.Or(r.dataDir(), dir)
 		r.put("persistence_location", "node.data_dir", dir)
 	}
-	s.hasImported = node.HasImportedDatabase(dir)
+	s.dataDir, s.hasImported = dir, node.HasImportedDatabase(dir)
 	r.translateLog()
 	r.conf.global.value("user") // the command has dealt with it
 	if name := r.conf.global.value("pid_file"); name != "" {
@@ -179,10 +181,16 @@ func (r *reader) takeOverDatabase(name string) {
 		r.put("persistence", "store.volatile", "true")
 		r.put("persistence", "store.durability", "off")
 	}
-	if s.hasImported || !r.conf.global.flag("persistence", false) {
+	if !r.conf.global.flag("persistence", false) {
 		return
 	}
 	path := r.locate(name)
+	if s.hasImported {
+		if node.HasChangedSinceImport(s.dataDir, path) {
+			s.Notices = append(s.Notices, path+" has changed since the first start, and is ignored; to replace the node's data with it, delete "+s.dataDir)
+		}
+		return
+	}
 	if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 { // mosquitto starts without it
 		return
 	}

@@ -275,8 +275,20 @@ func TestStartTakesOverTheDatabaseOnce(t *testing.T) {
 		}
 		equal(t, "queue", got, "z/lamp=old z/lamp=new ")
 	}
+	s.write(files{"rules": "user all\ntopic #\nuser u\ntopic z/#\ntopic deny z/lock\ntopic other\n"})
+	s.reload()
+	c := s.connect("0", "u")
+	publish("later")
+	equal(t, "the filter follows the rules", slices.Contains(c.messages(), "other=later"), true)
 	now, _ := os.ReadFile(filepath.Join(s.dir, "mosquitto.db"))
 	equal(t, "mosquitto.db is unchanged", slices.Equal(saved, now), true)
+
+	const notice = "has changed since the first start"
+	equal(t, "a notice without a change", strings.Contains(s.Output.String(), notice), false)
+	testkit.Must(t, s.Stop())
+	s.write(files{"mosquitto.db": string(saved)})
+	s.runNode()
+	equal(t, "a notice after a change", strings.Contains(s.Output.String(), notice), true)
 }
 
 func TestStartWithPersistenceFalse(t *testing.T) {
@@ -296,6 +308,19 @@ func TestStartWithPersistenceFalse(t *testing.T) {
 		equal(t, "the API key is new", ctl.Run() == nil, i == 0)
 		testkit.Must(t, s.Stop())
 	}
+}
+
+func TestStartKeepsClientsWhenAListenerIsInserted(t *testing.T) {
+	s := newSite(t)
+	s.write(files{"mosquitto.conf": "allow_anonymous true"})
+	s.runNode()
+	c, path := s.login("c", "", ""), filepath.Join(s.dir, "mosquitto.conf")
+	text, err := os.ReadFile(path)
+	testkit.Must(t, err)
+	_, port, _ := strings.Cut(testkit.Address(t), ":")
+	testkit.WriteFile(t, path, append([]byte("listener "+port+" 127.0.0.1\n"), text...))
+	s.reload()
+	equal(t, "connected", c.isConnected(), true)
 }
 
 func TestStartReloads(t *testing.T) {

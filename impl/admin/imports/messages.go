@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -112,15 +113,16 @@ func (b *batch) importSession(ctx context.Context, in api.ImportSession) (none e
 	if _, exists := b.engine.Session(in.ClientId); !exists && b.imported(id) && !b.receipts[id].expired(now) || in.Ends != nil && in.Ends.Before(now) {
 		return none, 0, errKept
 	}
-	s := engine.ImportedSession{ClientID: in.ClientId, Username: in.Username}
+	s := engine.ImportedSession{ClientID: in.ClientId, Username: in.Username, Parts: map[string]engine.Parts{}}
 	if in.Ends != nil {
 		s.Ends = *in.Ends
 	}
 	for _, u := range in.Subscriptions {
-		s.Subscriptions = append(s.Subscriptions, engine.Subscription{
+		sub := engine.Subscription{
 			Filter: u.Filter, Share: u.Share, QoS: packet.QoS(u.Qos), NoLocal: u.NoLocal,
 			RetainAsPublished: u.RetainAsPublished, RetainHandling: u.RetainHandling, ID: u.Id,
-		})
+		}
+		s.Subscriptions, s.Parts[sub.Name()] = append(s.Subscriptions, sub), engine.NewParts(slices.Clone(u.Parts))
 	}
 	for _, q := range in.Queue {
 		switch m, err := b.message(q); {

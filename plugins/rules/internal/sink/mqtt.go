@@ -48,6 +48,11 @@ func (t *mqttTarget) message(r *queuedRow) (*packet.Publish, error) {
 		return nil, fmt.Errorf("topic: %.100q is not a valid topic name", name)
 	}
 	if !t.likeEMQX && !r.UndefinedAsText {
+		for _, p := range t.topic {
+			if p.Name != "" && isMissing(r.value(p)) {
+				return nil, fmt.Errorf("${%s} in the topic has no value", p.Name)
+			}
+		}
 		if err := CheckTopic(string(name), t.topic); err != nil {
 			return nil, err
 		}

@@ -10,7 +10,7 @@ func TestTemplatesAreEscapedAsMeant(t *testing.T) {
 		return valid("http", "header.1", "Content-Type: Text/Plain; charset=utf-8", "body", body)
 	}
 	slashes := func(path string) Settings { return valid("http", "path", path, KeepSlashes, "on") }
-	row := rowOf(t, `{"id":"a\"<b","n":71,"topic":"a/x y/?z#","up":"a/../../admin","root":"/","line":"p\n"}`)
+	row := rowOf(t, `{"id":"a\"<b","n":71,"topic":"a/x y/?z#","up":"a/../../admin","root":"/","line":"p\n","null":null}`)
 	for _, c := range []struct {
 		settings Settings
 		want     string // in the request or the error
@@ -26,7 +26,8 @@ func TestTemplatesAreEscapedAsMeant(t *testing.T) {
 		{slashes("in/${topic}?t=${topic}"), "/in/a/x%20y/%3Fz%23?t=a%2Fx%20y%2F%3Fz%23\n"},
 		{slashes("in/${up}"), `a segment "." or ".."`},
 		{slashes("in/${root}"), "is empty"},
-		{valid("mqtt", "topic", "out/${none}/t"), "out/undefined/t"},
+		{valid("mqtt", "topic", "out/${none}/t"), "${none} in the topic has no value"},
+		{valid("mqtt", "topic", "out/${null}/t"), "${null} in the topic has no value"},
 		{valid("mqtt", "topic", "out/${none}/t", "qos", "${none}", LikeEMQX, "on"), "out//t"},
 		{valid("mqtt", "topic", "out/${line}"), "contains U+000A"},
 		{valid("mqtt", "topic", "out/${line}", LikeEMQX, "on"), "PUBLISH out/p\n"},

@@ -178,6 +178,18 @@ func TestUpgradeLeavesIgnoredUsersDormant(t *testing.T) {
 	c.wantLogins("-: -ann:wrong ann:first eve:first")
 }
 
+func TestUpgradeStoresNothingForUsersThatAreInEffect(t *testing.T) {
+	t.Parallel()
+	c := newConfiguredNode(t, "")
+	plugin(t, c.Node, "emqx_auth_username", "load")
+	c.downgrade()
+	testkit.Must(t, c.restart(annAndBob))
+	c.wantLogins("-: -ann:wrong ann:first")
+	if kept := c.Config().KeptValues(); len(kept) > 0 {
+		t.Errorf("the upgrade has stored %s", kept[0].Key)
+	}
+}
+
 func TestAllowAnonymousDecidesAboutClientsWithoutAUsername(t *testing.T) {
 	t.Parallel()
 	for settings, want := range map[string]string{

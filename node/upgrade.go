@@ -53,8 +53,13 @@ func (n *Node) accessOf(base *config.Config) upgrade.Access {
 func (n *Node) withKeptSettings(base *config.Config) (*config.Config, map[string]string) {
 	dir := directoryOf(base)
 	source, kept := filepath.Join(dir.Path, upgrade.SettingsFile), dir.DormantUsers()
-	base = base.WithFallbacks(kept, source) // first, because that decides which plugins run
-	maps.Copy(kept, n.accessOf(base).KeptSettings())
+	access := n.accessOf(base.WithFallbacks(kept, source)) // dormant users decide which plugins run
+	for _, plugin := range access.Plugins {
+		if slices.Contains(config.UserPlugins(), plugin) { // a command has loaded it, so its users have been in effect
+			delete(kept, config.DormantUsersKey(plugin))
+		}
+	}
+	maps.Copy(kept, access.KeptSettings())
 	return base.WithFallbacks(kept, source), kept
 }
 

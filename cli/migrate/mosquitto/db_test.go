@@ -2,6 +2,7 @@ package mosquitto
 
 import (
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +15,14 @@ import (
 )
 
 var someProperties = packet.Properties(nil).AddContentType("text/plain").AddUser("k", "v")
+
+func TestAdviceFitsWhyTheDatabaseIsUnreadable(t *testing.T) {
+	for cause, want := range map[error]string{fs.ErrPermission: "as root", fs.ErrNotExist: "SIGUSR1"} {
+		if got := adviseOnDatabase(&fs.PathError{Op: "open", Path: "mosquitto.db", Err: cause}); !strings.Contains(got, want) {
+			t.Errorf("%v: got %q, want %q in it", cause, got, want)
+		}
+	}
+}
 
 func session(t *testing.T, inv *inventory.Inventory, id string) inventory.Session {
 	t.Helper()

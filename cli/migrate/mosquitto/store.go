@@ -2,7 +2,9 @@ package mosquitto
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"os"
 	"path"
@@ -39,9 +41,17 @@ func (r *reader) persistence() {
 		r.count(inventory.Row{
 			Kind: inventory.Sessions, Name: name, Result: inventory.Left, Elsewhere: true, Missing: true,
 			Why:  "cannot be read, so no sessions, queues or retained messages are imported from it: " + err.Error(),
-			Todo: saveAgain + "; you can also put a copy next to mosquitto.conf",
+			Todo: adviseOnDatabase(err),
 		}, 0)
 	}
+}
+
+// adviseOnDatabase returns the remedy for a database that cannot be read.
+func adviseOnDatabase(err error) string {
+	if errors.Is(err, fs.ErrPermission) {
+		return "run the command as root or as mosquitto's user, because mosquitto lets nobody else read its database"
+	}
+	return saveAgain + "; you can also put a copy next to mosquitto.conf"
 }
 
 func (r *reader) database(file string) error {

@@ -86,11 +86,13 @@ func (n *Node) reportLiteralCookie(text string) {
 	}
 	if !strings.HasPrefix(text, config.FileScheme) {
 		n.engine.Alarms().Raise(alarm.CookieIsCut.New("The cookie is only the part of the configured text before its #, because this data directory was used that way. " +
-			`It may be easy to guess, and a new node with the same text cannot join. Follow "Changing the cookie" in the maintenance guide, and choose a new cookie without a #.`))
+			`It may be easy to guess, and a new node with the same text cannot join. Follow "Changing the cookie" in the maintenance guide. ` +
+			"Keep the configured text as the old cookie, and choose a new one without a #."))
 		return
 	}
 	n.engine.Alarms().Raise(alarm.CookieIsPath.New("The cookie is the path of a file and not its content, because this data directory was used that way. " +
-		`Follow "Changing the cookie" in the maintenance guide, and give the new cookie in LACEWING_NODE__COOKIE_FILE or under another path.`))
+		`No new node can join. Follow "Changing the cookie" in the maintenance guide. Keep the configured text as the old cookie, ` +
+		"and give the new one in LACEWING_NODE__COOKIE_FILE or under another path."))
 }
 
 // adviseOnCookie says why the members may reject a cookie that they are configured with too. It returns "" if there is no such reason.

@@ -190,7 +190,7 @@ func (a *application) apply(ctx context.Context, c Credential) error {
 		}
 	case exists:
 		a.log.Warn("configured credential is ignored, because a command or another node has changed it: store the configured secret with "+
-			"lacewing ctl, or remove it from the configuration", "name", c.Name, "from", c.Source)
+			"lacewing ctl and restart the node, or remove it from the configuration", "name", c.Name, "from", c.Source)
 	default:
 		a.log.Warn("configured credential is ignored, because it has been deleted: add it with lacewing ctl, or remove it from the configuration",
 			"name", c.Name, "from", c.Source)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"slices"
 	"strconv"
 	"syscall"
 )
@@ -20,26 +21,28 @@ func dropPrivileges(name string) error {
 	}
 	uid, gid := os.Getenv("PUID"), os.Getenv("PGID")
 	var groups []string
-	if uid == "" && gid == "" {
+	if uid == "" || gid == "" {
 		u, err := user.Lookup(name)
 		if err != nil && name == "mosquitto" {
 			u, err = user.Lookup("nobody")
 		}
-		if err != nil || name == "root" {
+		if err != nil || name == "root" && uid+gid == "" {
 			return err
 		}
-		uid, gid = u.Uid, u.Gid
-		groups, _ = u.GroupIds() // without them, the process has fewer rights
+		if uid+gid == "" {
+			groups, _ = u.GroupIds() // without them, the process has fewer rights
+		}
+		uid, gid = cmp.Or(uid, u.Uid), cmp.Or(gid, u.Gid)
 	}
 	var ids []int
-	for _, text := range append([]string{cmp.Or(uid, "0"), cmp.Or(gid, "0")}, groups...) {
+	for _, text := range append([]string{uid, gid}, groups...) {
 		id, err := strconv.ParseUint(text, 10, 31)
 		if err != nil {
 			return fmt.Errorf("%q is not a valid value of PUID or PGID", text)
 		}
 		ids = append(ids, int(id))
 	}
-	err := syscall.Setgroups(ids[1:])
+	err := syscall.Setgroups(slices.Compact(slices.Sorted(slices.Values(ids[1:]))))
 	if err == nil {
 		err = syscall.Setgid(ids[1])
 	}

@@ -289,6 +289,10 @@ func TestMosquittoImage(t *testing.T) {
 	}
 	c.stop()
 
+	c = run("-e PGID=99 IMAGE")
+	mustMatch(t, shell(c, ids), `Uid:(\s1883){4}\nGid:(\s99){4}\n`)
+	c.stop()
+
 	c = run("--user 1000:1000 IMAGE mosquitto -v -c /mosquitto-no-auth.conf")
 	c.carryMessage()
 	c.stop()
@@ -296,6 +300,8 @@ func TestMosquittoImage(t *testing.T) {
 	script := testkit.WriteFile(t, filepath.Join(t.TempDir(), "entry.sh"), []byte(`#!/bin/sh -e
 		cd /mosquitto/config
 		printf 'listener 1883\npassword_file /mosquitto/config/passwd\npersistence true\npersistence_location /var/lib/none\n' >mosquitto.conf
+		printf 'acl_file /mosquitto/config/acl\nlog_dest stdout\nlog_dest file /mosquitto/log/log\n' >>mosquitto.conf
+		echo 'pattern #' >acl && touch ../log/log && chmod 600 acl && chown 1000:1000 acl ../log ../log/log
 		mosquitto_passwd -b -c passwd first secret
 		chown root mosquitto.conf && chmod 600 passwd mosquitto.conf
 		exec /docker-entrypoint.sh mosquitto -c /mosquitto/config/mosquitto.conf`))
@@ -305,5 +311,6 @@ func TestMosquittoImage(t *testing.T) {
 	mustMatch(t, shell(c, ids+"mosquitto_passwd -b /mosquitto/config/passwd second secret; kill -HUP $(pidof mosquitto)"), `Uid:(\s1234){4}\nGid:(\s99){4}\nGroups:\s99\s*\n`)
 	c.awaitLog("msg=reloaded")
 	c.mustExec("mosquitto_pub -h 127.0.0.1 -u second -P secret -t t -n")
+	c.mustExec("grep -q started /mosquitto/log/log")
 	c.stop()
 }

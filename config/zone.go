@@ -57,6 +57,7 @@ type Zone struct {
 	UsernameAsClientID   bool
 	RejectOtherUser      bool    // session_user_mismatch = reject
 	ProtectSessions      bool    // session_user_mismatch = auto
+	HidesLoginFailure    bool    // every failed login gets the reason "not authorized", as in mosquitto
 	Release              Release // the EMQ release to emulate toward clients; Own follows the MQTT standard
 }
 
@@ -69,6 +70,7 @@ func (c *Config) Zone(name string) Zone {
 	z := Zone{
 		Name:                 name,
 		Release:              c.release(),
+		HidesLoginFailure:    c.Mosquitto() != nil,
 		IdleTimeout:          c.Duration(p + "idle_timeout"),
 		Anonymous:            c.anonymousIn(name),
 		EnableAuthn:          c.Bool(p + "enable_authn"),
@@ -142,6 +144,7 @@ type Listener struct {
 	ProxyProtocolTimeout time.Duration
 	PeerCertAsUsername   string // "", cn, dn, crt
 	PeerCertLogin        bool
+	UseFirstCommonName   bool // as in mosquitto; otherwise the last one is the username
 	RequireUsername      bool
 	datagrams            bool // the listener uses DTLS, where a pre-shared key can replace a certificate
 	hasKeys              bool // it has such keys
@@ -202,6 +205,7 @@ type WebSocket struct {
 type TLS struct {
 	KeyFile, CertFile, CAFile string // "" when not configured
 	CRLFile                   string // likewise
+	NeedsCurrentCRL           bool   // an expired list rejects the clients of its CA, as in mosquitto
 	VerifyPeer                bool
 	FailIfNoPeerCert          bool
 	Versions                  []string // tlsv1.3, tlsv1.2, ...
@@ -297,6 +301,7 @@ func (c *Config) certificates(key string) TLS {
 		CertFile:         c.Path(key + ".certfile"),
 		CAFile:           c.Path(key + ".cacertfile"),
 		CRLFile:          c.Path(key + ".crlfile"),
+		NeedsCurrentCRL:  c.Mosquitto() != nil,
 		VerifyPeer:       c.String(key+".verify") == "verify_peer",
 		FailIfNoPeerCert: c.Bool(key + ".fail_if_no_peer_cert"),
 		HandshakeTimeout: c.Duration(key + ".handshake_timeout"),

@@ -197,7 +197,11 @@ func (hs *handshake) fillRequest(c *Conn) {
 	if use == PeerCertNone && o.PeerCertLogin { // otherwise any certificate could log in as any user
 		use = PeerCertCommonName
 	}
-	if name := use.name(c.info.PeerCert); name != "" {
+	name := use.name(c.info.PeerCert)
+	if name != "" && use == PeerCertCommonName && o.UseFirstCommonName && c.info.PeerCert.DER != "" {
+		name = c.info.PeerCert.FirstCommonName
+	}
+	if name != "" {
 		hs.req.Username, hs.req.HasUsername, hs.certName = name, true, true
 	} else {
 		hs.certNameMissing = o.PeerCertAsUsername != PeerCertNone

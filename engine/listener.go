@@ -56,6 +56,8 @@ type ListenerOptions struct {
 	// PeerCertLogin accepts a client whose verified certificate provides a username, without calling the
 	// authenticators. The username is the common name unless PeerCertAsUsername selects another part.
 	PeerCertLogin bool
+	// UseFirstCommonName takes the username from the first of several common names, as mosquitto does, instead of the last.
+	UseFirstCommonName bool
 	// RequireUsername refuses a client whose username is missing or empty, without calling the authenticators.
 	RequireUsername bool
 	// PrivateCA says that only the operator can issue a ConnInfo.PeerCert, so that its client is one of the [LocalNewcomers].

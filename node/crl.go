@@ -38,7 +38,11 @@ func (n *Node) followCRLs(ctx context.Context) {
 			}
 			summary := ""
 			if due := c.Lists().NextUpdate(); !due.IsZero() && time.Now().After(due) {
-				summary = c.File + " should have been replaced by " + due.UTC().Format(time.RFC3339) + "; certificates that were revoked since are still accepted"
+				effect := "certificates that were revoked since are still accepted"
+				if c.MustBeCurrent {
+					effect = "the clients of its CA are rejected"
+				}
+				summary = c.File + " should have been replaced by " + due.UTC().Format(time.RFC3339) + "; " + effect
 			}
 			admin.SetAlarm(n.engine.Alarms(), alarm.CRLExpired.NewFor(c.Key, summary))
 		}

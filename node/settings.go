@@ -108,6 +108,9 @@ func zone(c config.Zone) engine.Zone {
 	case config.Release4, config.Release5:
 		z.RejectExclusive, z.DenyActionCoversSubscribe = true, true
 	}
+	if c.HidesLoginFailure {
+		z.RefusedLogin = packet.NotAuthorized
+	}
 	z.Mountpoint = c.Mountpoint
 	z.IgnoreLoopDeliver = c.IgnoreLoopDeliver
 	z.WildcardSubscription = c.WildcardSubscription

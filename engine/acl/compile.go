@@ -209,6 +209,10 @@ func compileSelector(t *term, s spelling) (selector, *fault) {
 			}
 			return nil, arg.fault("%s is not an IP address or a CIDR range", clip(arg))
 		}
+	case "zone":
+		if arg.kind == text {
+			return inZone(arg.word), nil
+		}
 	case "and", "or":
 		if arg.kind != list || len(arg.elems) == 0 {
 			break
@@ -228,7 +232,7 @@ func compileSelector(t *term, s spelling) (selector, *fault) {
 	case "username", "clientid", "ipaddrs":
 		return nil, t.fault("%s is a client selector of EMQX 5; convert the file with lacewing migrate, or use user, client or ipaddr", clip(t.elems[0]))
 	default:
-		return nil, t.fault("unknown client selector %s; use user, client, ipaddr, 'and' or 'or'", clip(t.elems[0]))
+		return nil, t.fault("unknown client selector %s; use user, client, ipaddr, zone, 'and' or 'or'", clip(t.elems[0]))
 	}
 	return nil, arg.fault("%s is not a valid argument for %s", clip(arg), t.elems[0].word)
 }

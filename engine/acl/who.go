@@ -18,6 +18,7 @@ type selector interface {
 type (
 	anyClient struct{}
 	network   netip.Prefix
+	inZone    string
 	allOf     []selector
 	anyOf     []selector
 )
@@ -111,6 +112,8 @@ func (anyClient) is(*engine.ClientInfo) bool { return true }
 func (n network) is(c *engine.ClientInfo) bool {
 	return netip.Prefix(n).Contains(ipaddr.Plain(c.Peer.Addr()))
 }
+
+func (z inZone) is(c *engine.ClientInfo) bool { return c.Zone == string(z) }
 
 func (l allOf) is(c *engine.ClientInfo) bool {
 	for _, w := range l {

@@ -304,7 +304,16 @@ func recordPeerCert(info *engine.ConnInfo, cs tls.ConnectionState) {
 	}
 }
 
+var oidCommonName = []int{2, 5, 4, 3}
+
 // peerCertOf extracts the fields of a client certificate that the engine uses.
 func peerCertOf(c *x509.Certificate) *engine.PeerCert {
-	return &engine.PeerCert{CommonName: c.Subject.CommonName, Subject: c.Subject.String(), DER: string(c.Raw)}
+	cert := &engine.PeerCert{CommonName: c.Subject.CommonName, Subject: c.Subject.String(), DER: string(c.Raw)}
+	for _, n := range c.Subject.Names {
+		if name, _ := n.Value.(string); n.Type.Equal(oidCommonName) {
+			cert.FirstCommonName = name
+			break
+		}
+	}
+	return cert
 }

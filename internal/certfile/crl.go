@@ -239,6 +239,18 @@ func (r *Revocations) Check(chain []*x509.Certificate) error {
 	return nil
 }
 
+// HasExpiredFor reports whether the newest of the lists that cover c is past its next update time.
+func (r *Revocations) HasExpiredFor(c *x509.Certificate) bool {
+	for _, i := range r.issuers[string(c.RawIssuer)] {
+		for _, l := range i.lists {
+			if due := i.newest(l.scope).nextUpdate; l.covers(c) && !due.IsZero() && time.Now().After(due) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // CheckReplacement returns an error if next lacks a list of r, or has an older one, for a CA that both know. Such a
 // file is more often a failed or stale copy than an intent to accept revoked certificates again.
 func (r *Revocations) CheckReplacement(next *Revocations) error {

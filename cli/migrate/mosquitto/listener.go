@@ -112,10 +112,7 @@ func (r *reader) listeners() (zones []string) {
 			r.left(inventory.Settings, l.label(), 1, "only MQTT over TCP, TLS and WebSocket is migrated", "move its clients to another listener")
 			continue
 		}
-		name := "mosquitto" + strconv.Itoa(i+1)
-		if r.start != nil && !slices.ContainsFunc(r.conf.listeners[:i], func(o *listener) bool { return o.port == l.port }) {
-			name = "port" + l.port // a new line in the file must not give stored sessions the zone of another listener
-		}
+		name := r.listenerName(i)
 		key := "listener." + kind + ".external"
 		if !r.isMain(l) {
 			key = "listener." + kind + "." + name
@@ -149,6 +146,15 @@ func (r *reader) isMain(l *listener) bool {
 	}
 	s.mainLabels[kind] = cmp.Or(s.mainLabels[kind], r.mainListener(kind).label())
 	return l.label() == s.mainLabels[kind]
+}
+
+// listenerName returns the name of the listener with the index i, which is also the name of its zone if it has one.
+func (r *reader) listenerName(i int) string {
+	port := r.conf.listeners[i].port
+	if r.start != nil && !slices.ContainsFunc(r.conf.listeners[:i], func(o *listener) bool { return o.port == port }) {
+		return "port" + port // a new line in the file must not give stored sessions the zone of another listener
+	}
+	return "mosquitto" + strconv.Itoa(i+1)
 }
 
 // mainListener returns the listener of a type that gets the name external. If the node has its own address for that
@@ -228,7 +234,11 @@ func (r *reader) zone(l *listener, name string, anonymous bool) (made bool) {
 	if r.start != nil && l.anonymous && !l.hasLogins() && l.identity() == "" && slices.Contains(r.inv.Plugins, authPlugin) {
 		set("logins at "+l.label(), "enable_authn", "off")
 	}
-	if r.policy != nil && !l.hasRules() {
+	switch {
+	case r.policy == nil || l.hasRules():
+	case r.start != nil: // see writeOpenListeners
+		set("no rules at "+l.label(), "enable_acl", "on")
+	default:
 		set("no rules at "+l.label(), "enable_acl", "off")
 	}
 	return made

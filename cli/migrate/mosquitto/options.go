@@ -100,9 +100,11 @@ func scopeOf(name string) scope {
 	return familyOf[name].scope
 }
 
-// restricts reports whether an option that Lacewing lacks makes mosquitto reject some clients.
-func restricts(o *option) bool {
+// restricts reports whether an option that Lacewing lacks makes mosquitto reject some clients, or withhold some messages.
+func (r *reader) restricts(o *option) bool {
 	switch o.name {
+	case "check_retain_source":
+		return r.policy != nil && (section{o}).flag(o.name, true)
 	case "allow_zero_length_clientid":
 		return !(section{o}).flag(o.name, true)
 	case "accept_protocol_versions":
@@ -119,7 +121,7 @@ func (r *reader) reportUnused() {
 		case o.used:
 		case scopeOf(o.name) == scopeUnknown || o.value == "":
 			r.mistake(o.place, "not an option of mosquitto 1.4 to 2.1, or the value is missing", "check this line")
-		case restricts(o):
+		case r.restricts(o):
 			r.open(inventory.Settings, o.name, inventory.Left, f.why, f.todo)
 		case scopeOf(o.name) == scopePlugin:
 			r.left(inventory.Settings, o.name, 1, "an option of a mosquitto plugin", "")

@@ -72,6 +72,9 @@ func (r *reader) aclConf(anonymous bool) string {
 		w.text.WriteString("{deny, all, pubsub, [\"$CONTROL/#\"]}.\n")
 	}
 
+	if r.start != nil {
+		w.writeOpenListeners()
+	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		if validName(name) {
 			w.writeUser(name)
@@ -97,6 +100,17 @@ func (r *reader) aclConf(anonymous bool) string {
 type ruleWriter struct {
 	translator
 	text strings.Builder
+}
+
+// writeOpenListeners writes the rules for the listeners that have none in mosquitto. Their clients still cannot publish to $SYS.
+func (w *ruleWriter) writeOpenListeners() {
+	for i, l := range w.conf.listeners {
+		if !l.hasRules() {
+			who := "{zone, " + quote(w.listenerName(i)) + "}"
+			w.list(who, "publish", []entry{{allow: true, filter: bridgeState}, {filter: "$SYS/#"}})
+			fmt.Fprintf(&w.text, "{allow, %s, pubsub, all}.\n", who)
+		}
+	}
 }
 
 // writeUser writes a user's rules. It includes the pattern rules if their shared form would be wrong for this user.

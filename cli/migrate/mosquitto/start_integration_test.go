@@ -375,3 +375,30 @@ func TestStartReloads(t *testing.T) {
 		t.Errorf("a password is stored in %s", found)
 	}
 }
+
+func TestStartRunsBridgesAndPlugins(t *testing.T) {
+	remote, s := newSite(t), newSite(t)
+	remote.write(files{"mosquitto.conf": "allow_anonymous true"})
+	remote.runMosquitto()
+	testkit.Must(t, os.Mkdir(filepath.Join(s.dir, "conf.d"), 0o700))
+	s.write(files{
+		"mosquitto.conf": "include_dir conf.d;global_plugin mosquitto_password_file.so;plugin_opt_password_file passwd;" +
+			"global_plugin mosquitto_acl_file.so;plugin_opt_acl_file rules",
+		"conf.d/bridge.conf": "connection b\naddress " + remote.address + "\ntopic out/# out 1\ntopic in/# in 1\n",
+		"passwd":             passwordLine("u", "secret"), "rules": "user u\ntopic out/#\ntopic in/#\n",
+	})
+	check := exec.Command(testkit.Lacewing(t), "config", "check", "mosquitto.conf")
+	check.Dir = s.dir
+	shown := testkit.Run(t, check)
+	equal(t, "the translation is shown", strings.Contains(shown, "bridge.b.address = "+remote.address) && strings.Contains(shown, `{user, "u"}`), true)
+
+	s.runNode()
+	equal(t, "a wrong password is refused", s.login("c", "u", "wrong") == nil, true)
+	here, there := s.login("c", "u", "secret"), remote.login("c", "", "")
+	here.subscribe(0, packet.Subscription{Filter: "in/#"})
+	there.subscribe(0, packet.Subscription{Filter: "out/#"})
+	equal(t, "the rules apply", here.publish("other", "x", packet.Publish{QoS: 1}), false)
+	here.publish("out/a", "x", packet.Publish{QoS: 1, Retain: true})
+	there.publish("in/a", "x", packet.Publish{QoS: 1, Retain: true})
+	testkit.Eventually(t, "a message in each direction", func() bool { return len(here.received()) > 0 && len(there.received()) > 0 })
+}

@@ -39,6 +39,7 @@ func TestStartRefuses(t *testing.T) {
 		{"file of no listener", "acl_file acl;per_listener_settings true;listener 1", nil, "mosquitto.conf:1: acl_file", ""},
 		{"misspelled option", "acl_fle acl", nil, "mosquitto.conf:1: not an option", "etc/mosquitto.conf:1"},
 		{"restriction", "include_dir d", files{"d/a.conf": "\nclientid_prefixes a"}, "d/a.conf:2: clientid_prefixes", "clientid_prefixes"},
+		{"check of retained messages", "acl_file acl;check_retain_source true", nil, "mosquitto.conf:2: check_retain_source", "check_retain_source"},
 		{"pre-shared keys", "listener 1;listener 2;psk_hint h", nil, "mosquitto.conf:3: listener 2", "listener_2"},
 		{"files of one listener", "per_listener_settings true;listener 1;acl_file acl;listener 2;acl_file b", files{"b": ""}, "mosquitto.conf:4", "listener_2"},
 		{"foreign database", "persistence true", files{"mosquitto.db": "text"}, "mosquitto.db: cannot be read", "database"},

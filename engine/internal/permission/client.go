@@ -70,9 +70,10 @@ type ClientCounters struct {
 
 // PeerCert holds the parts of a verified client certificate that the engine uses.
 type PeerCert struct {
-	CommonName string
-	Subject    string // distinguished name, or the common name if a load balancer forwards only that
-	DER        string // raw certificate; empty if a load balancer does not forward it
+	CommonName      string // the last one, if the subject has several
+	FirstCommonName string // empty if a load balancer does not forward the certificate
+	Subject         string // distinguished name, or the common name if a load balancer forwards only that
+	DER             string // raw certificate; empty if a load balancer does not forward it
 }
 
 // Attributes are facts about a client that its zone or its authenticator provides, such as the claims of a token. They are

@@ -15,8 +15,9 @@ import (
 // A CRL is the file of certificate revocation lists of one listener. It is reloaded separately from the listener's
 // certificate, so that a certificate renewal that has gone wrong cannot delay a revocation.
 type CRL struct {
-	Key          string // prefix of the listener's configuration keys
-	File, CAFile string
+	Key           string // prefix of the listener's configuration keys
+	File, CAFile  string
+	MustBeCurrent bool // see [config.TLS.NeedsCurrentCRL]
 
 	mu    sync.Mutex // serializes reloads
 	lists atomic.Pointer[certfile.Revocations]
@@ -47,7 +48,11 @@ func (c *CRL) verify(state tls.ConnectionState) error {
 	if len(state.VerifiedChains) == 0 {
 		return nil
 	}
-	return c.Lists().Check(state.VerifiedChains[0])
+	lists, chain := c.Lists(), state.VerifiedChains[0]
+	if c.MustBeCurrent && lists.HasExpiredFor(chain[0]) {
+		return fmt.Errorf("the CRL of %q in %s has expired", chain[0].Issuer, c.File)
+	}
+	return lists.Check(chain)
 }
 
 // CRLs are the CRL files of a node's listeners. The zero value is empty.
@@ -96,7 +101,7 @@ func (s *CRLs) open(key string, t config.TLS) (c *CRL, err error) {
 		if c = s.find(key, t); c != nil { // reading the file afresh could bring an older list back
 			return c, nil
 		}
-		c = &CRL{Key: key, File: t.CRLFile, CAFile: t.CAFile}
+		c = &CRL{Key: key, File: t.CRLFile, CAFile: t.CAFile, MustBeCurrent: t.NeedsCurrentCRL}
 		if err := c.Reload(); err != nil {
 			return nil, err
 		}

@@ -51,6 +51,7 @@ func engineOptions(l config.Listener, bound net.Addr) engine.ListenerOptions {
 		ByteLimit:          engine.RateLimit{Rate: l.ByteRate, Burst: float64(l.ByteBurst)},
 		PeerCertAsUsername: engine.PeerCertUse(l.PeerCertAsUsername),
 		PeerCertLogin:      l.PeerCertLogin && l.CheckCertLogin() == nil,
+		UseFirstCommonName: l.UseFirstCommonName,
 		RequireUsername:    l.RequireUsername,
 		PrivateCA:          l.VerifiesClients(),
 	}

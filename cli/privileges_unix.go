@@ -14,7 +14,7 @@ import (
 
 func newSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
-// dropPrivileges changes from root to the IDs in the variables PUID and PGID, or else to the named user, as mosquitto does.
+// dropPrivileges changes from root to the IDs in the variables PUID and PGID. The named user supplies each ID that is missing.
 func dropPrivileges(name string) error {
 	if os.Geteuid() != 0 {
 		return nil

@@ -78,7 +78,7 @@ func TestScriptThatCannotLoad(t *testing.T) {
 
 func TestOnlyAModuleMayLackRegisterHook(t *testing.T) {
 	for source, state := range map[string]State{
-		"": Broken, "\ufeff-- a filter\n": Broken, "function on_message_publish() return false end": Broken,
+		"": Broken, "\ufeff\r\n": Broken, "-- a retired filter\n": Unloaded, "function on_message_publish() return false end": Broken,
 		"return {}": Unloaded, "function helper() end": Unloaded,
 	} {
 		r := start(t, files{"a.lua": source, "b.lua": appending("b")}, "mqtt.allow_anonymous=true", "lua_hook.on_error=reject")

@@ -57,7 +57,7 @@ func (p *Scripts) open(with settings, file, path string) (*script, error) {
 		Getenv: func(name string) (string, bool) { return s.getenv(name, with.env) },
 		Module: (&modules{folders: with.folders, known: map[string]module{}}).get,
 	})
-	if errors.Is(err, sandbox.ErrNoFunction) && !chunk.IsEmpty() && !slices.ContainsFunc(functions[:], s.defines) {
+	if errors.Is(err, sandbox.ErrNoFunction) && !slices.ContainsFunc(functions[:], s.defines) {
 		return nil, fmt.Errorf("%w, %w", err, errModule)
 	} else if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (p *Scripts) open(with settings, file, path string) (*script, error) {
 	return s, s.registerHooks(names)
 }
 
-// errModule marks a file that has code, but neither register_hook nor a hook function. Any other file without register_hook may be
+// errModule marks a file that has neither register_hook nor a hook function. Any other file without register_hook may be
 // what is left of a script.
 var errModule = errors.New("so it is only a module")
 

@@ -31,6 +31,9 @@ func compile(name, path string) (*sandbox.Chunk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", name, err)
 	}
+	if strings.TrimSpace(source) == "" { // more often a failed copy than an intent
+		return nil, fmt.Errorf("%s is empty", name)
+	}
 	return sandbox.Compile(name, source)
 }
 

@@ -18,9 +18,6 @@ type Chunk struct {
 	native lua.LGFunction // in place of proto, for a built-in module
 }
 
-// IsEmpty reports whether the source has no statements. The compiler ends each chunk with a return instruction.
-func (c *Chunk) IsEmpty() bool { return c.proto != nil && len(c.proto.Code) <= 1 }
-
 // Compile compiles Lua source. An error begins with the name and the line number.
 func Compile(name, source string) (c *Chunk, err error) {
 	defer func() {

@@ -4227,7 +4227,7 @@ components:
         undefined_as_text: {type: boolean, description: 'Fills in templates as EMQX does: an undefined value becomes `undefined` in JSON and in a republished topic, and the values in a republished payload are not escaped.'}
         strings_as_json: {type: boolean, description: 'Makes templates insert any string that is valid JSON as JSON. If it is absent, an existing rule keeps its value, and a new rule gets false.'}
         dead_letters: {type: boolean, description: 'Stores the inputs on which the statement or a republish action fails, as dead letters of the kind `rule`. If it is absent, an existing rule keeps its value. A new rule then gets true and a `dead_letter_limit` of 10000 if it has a sink and lacks `undefined_as_text`, and otherwise false.'}
-        dead_letter_limit: {type: integer, minimum: 0, description: 'The number of dead letters on each node beyond which the oldest is dropped, or 0 for no limit. If it is absent, an existing rule keeps its value.'}
+        dead_letter_limit: {type: integer, minimum: 0, description: 'The number of dead letters on each node beyond which the oldest is dropped, or 0 for no limit. With a limit, they also use at most 3% of the store. If it is absent, an existing rule keeps its value.'}
         actions: {type: array, items: {$ref: '#/components/schemas/RuleAction'}}
       example:
         name: readings

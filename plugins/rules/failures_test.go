@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -135,6 +136,26 @@ func TestDeadLetterLimitDropsTheOldest(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 	testkit.Eventually(t, "the drops are counted", func() bool { return b.stats("r").DeadLettersDropped == 7 })
+}
+
+// smallStore reports a limit of 3.2 MB.
+type smallStore struct{ engine.Store }
+
+func (s smallStore) Stats() engine.StoreStats {
+	stats := s.Store.Stats()
+	stats.MaxBytes = 3_200_000
+	return stats
+}
+
+func TestLimitedDeadLettersLeaveTheStoreToOthers(t *testing.T) {
+	b := startWithStore(t, smallStore{store.NewMemory(true)})
+	b.store(Rule{Name: "r", Dialect: 5, SQL: `SELECT payload.t AS t FROM "#"`, DeadLetters: true, DeadLetterLimit: DefaultDeadLetterLimit})
+	for range 10 {
+		b.pub.Publish("in", strings.Repeat("x", 30_000), false)
+	}
+	if got := len(b.deadLetters("r")); got == 0 || got > 3 {
+		t.Errorf("got %d dead letters of 30 KB, want those that fit into 100 KB", got)
+	}
 }
 
 func TestDefaultDeadLettersInTheFile(t *testing.T) {

@@ -34,7 +34,7 @@ func keys() []config.Key {
 		{Name: p + "description", Type: config.String, Doc: "Free text that the API and the console show."},
 		{Name: p + "undefined_as_text", Type: config.Flag, Default: "off", Doc: "Fills in templates as EMQX does: an undefined value becomes undefined in JSON and in a topic, and the values in a republished payload are not escaped."},
 		{Name: p + "strings_as_json", Type: config.Flag, Default: "off", Doc: "Makes templates insert any string that is valid JSON as JSON, and not only the payload and the results of json_encode and of decompression."},
-		{Name: p + "dead_letters", Type: config.Flag, Doc: "Stores the inputs on which the statement or a republish action fails as dead letters, which can be retried. If it is not set, a rule with a sink and without undefined_as_text stores the latest 10,000 on each node. With on, there is no such limit."},
+		{Name: p + "dead_letters", Type: config.Flag, Doc: "Stores the inputs on which the statement or a republish action fails as dead letters, which can be retried. If it is not set, a rule with a sink and without undefined_as_text stores the latest 10,000 on each node, in at most 3% of the store. With on, there is no such limit."},
 		{Name: p + "sink", Type: config.List, Doc: "Names of the sinks that get each row. They must be defined in the configuration too."},
 		{Name: p + "log", Type: config.Flag, Default: "off", Doc: "Writes each row to the log."},
 		{Name: p + "republish.topic", Type: config.String, Doc: "Publishes each row to this topic. It is a template, such as alerts/${clientid}."},

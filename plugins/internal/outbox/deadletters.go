@@ -55,13 +55,20 @@ func (q *Queue) ConfigureDeadLetters(cfg *config.Config, prefix string) {
 	}
 }
 
-// LimitDeadLetters sets the number of dead letters beyond which the oldest is dropped, or lifts that limit for 0. If there are more
-// already, their number becomes the limit, so that setting it drops none.
+// limitedShare is the reciprocal of the part of the store that the dead letters of LimitDeadLetters may use. Most rules have them by
+// default, and large inputs must not displace queued messages.
+const limitedShare = 32
+
+// LimitDeadLetters sets the number of dead letters beyond which the oldest is dropped, and limits their size too. 0 lifts both limits.
+// If there are more already, their amount becomes the limit, so that setting it drops none.
 func (q *Queue) LimitDeadLetters(n int) {
+	var bytes int64
 	if n > 0 {
-		n = max(n, q.dead.Info().Len)
+		store, _ := q.env.Engine.StoreStats() // a fault does not change the limit
+		present := q.dead.Info()
+		n, bytes = max(n, present.Len), max(cmp.Or(store.MaxBytes/limitedShare, defaultBadRunBytes), present.Bytes)
 	}
-	q.changeDeadLimits(func(l *deadLimits) { l.len = n })
+	q.changeDeadLimits(func(l *deadLimits) { l.len, l.bytes = n, bytes })
 }
 
 // KeepDeadLetters sets what happens at a limit of the dead letters. If keep is set, [Queue.DeadLetter] fails with

@@ -78,6 +78,7 @@ func (s *session) deleteCredential(api credentialAPI) *cobra.Command {
 				return err
 			}
 		}
+		hadRules := api.plugin == "auth_username" && !dryRun && s.hasAccessList(cmd, args[0])
 		a, err := send(request)
 		if needsUpgrade(err) { // a stolen login must not stay valid until the upgrade is complete
 			note(cmd, "warning: the sessions stay, because not all nodes are upgraded; run the command again after the upgrade")
@@ -87,12 +88,21 @@ func (s *session) deleteCredential(api credentialAPI) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if hadRules && a.Value.Deleted > 0 {
+			note(cmd, "the user's access rules were deleted too, so they do not restrict a new user with this name")
+		}
 		return s.reportDeletion(cmd, api.kind, request, a)
 	})
 	c.Flags().BoolVar(&keepSessions, "keep-sessions", false, "keep the persistent sessions, which any login can then resume")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "only count the sessions and messages that would be lost")
 	c.Flags().BoolVar(&isConfirmed, "yes", false, "end the sessions without asking")
 	return c
+}
+
+// hasAccessList is only a hint, so it returns false after an error.
+func (s *session) hasAccessList(cmd *cobra.Command, username string) bool {
+	_, err := apiclient.Fetch[lacewing.UserAccess](s.Lacewing.GetUserAccess(cmd.Context(), &lacewing.GetUserAccessParams{Username: username}))
+	return err == nil
 }
 
 func needsUpgrade(err error) bool {

@@ -74,7 +74,8 @@ func (n *Node) keepEarlierResults() (persist func() error) {
 	n.conf.current.Store(base)
 	return func() error {
 		for _, key := range sortedKeys(kept) {
-			n.logging.always.Warn("the upgrade has stored a setting that keeps the earlier behavior", "node", n.name, "key", key, "value", kept[key])
+			n.logging.always.Warn("the upgrade has stored a setting that keeps the earlier behavior", "node", n.name, "key", key, "value", kept[key],
+				"advice", "state it in the configuration, because backups do not contain it")
 		}
 		maps.Copy(kept, directoryOf(base).Settings())
 		return upgrade.StoreSettings(n.data.path, kept)

@@ -130,6 +130,7 @@ func TestUpgradeAsksAboutClientsWithoutRows(t *testing.T) {
 				t.Errorf("the check says %v, want the choice: %t", err, c.asks)
 			}
 			if c.asks {
+				wantTexts(t, fmt.Sprint(err), "add auth.mysql.acl_nomatch = per_client")
 				if _, err := u.start(); node.ExitCode(err) != node.ExitConfig || !strings.Contains(fmt.Sprint(err), choice) {
 					t.Fatalf("got %v, want the exit code 3 and %q", err, choice)
 				}

@@ -94,9 +94,10 @@ func checkClientsWithoutRows(a Access) (err error) {
 	for _, plugin := range a.Plugins {
 		prefix := strings.Replace(plugin, "_", ".", 1)
 		if key := prefix + ".acl_nomatch"; a.Config.ConfinesClientsWithoutRows(prefix) && !a.isStated(key) {
+			earlier := strings.Replace(a.Config.String(key), "auto", "per_client", 1) // the defaults of the plugins differ
 			err = errors.Join(err, fmt.Errorf("a client that has no access rules in the backend of %s may no longer use every topic, and MQTT 3 cannot "+
 				"tell it that a message was denied. If each client has rules or is a superuser, start the node once with --set %[2]s=auto; "+
-				"to leave the clients without rules there unrestricted, add %[2]s = deny to the configuration, or ignore if the backend has only deny rules", plugin, key))
+				"to keep the earlier behavior, add %[2]s = %[3]s to the configuration", plugin, key, earlier))
 		}
 	}
 	return err

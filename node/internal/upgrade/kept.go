@@ -40,7 +40,7 @@ func (d Directory) DormantUsers() map[string]string {
 // KeptSettings returns the other settings that the first start after an upgrade stores.
 func (a Access) KeptSettings() map[string]string {
 	settings := map[string]string{}
-	if !a.isUpgrade() || a.Config.HasOriginalDefaults() || a.Config.IsTiebreaker() {
+	if !a.isUpgrade() || a.Config.HasOriginalDefaults() {
 		return settings
 	}
 	values := a.Config.Values()

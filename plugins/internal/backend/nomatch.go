@@ -17,17 +17,18 @@ func ReadNomatch(cfg *config.Config, prefix string) Nomatch {
 	return Nomatch{cfg.String(prefix + ".acl_nomatch"), cfg.ConfinesClientsWithoutRows(prefix)}
 }
 
-// autoNomatch is ignore, except that an allow rule among a client's rules confines it; see [engine.AllowList].
-const autoNomatch = "auto"
+// These policies are ignore, except that an allow rule among a client's rules confines it; see [engine.AllowList]. Only autoNomatch
+// can also confine the other clients.
+const autoNomatch, perClientNomatch = "auto", "per_client"
 
 // NomatchKey returns the key that sets the policy. name is the whole key, such as "auth.mysql.acl_nomatch", and original
 // is its default in EMQ.
 func NomatchKey(plugin, name, original string) config.Key {
 	k := config.Key{
-		Name: name, Type: config.Enum, Enum: []string{autoNomatch, "ignore", "deny", "deny_all", "allow"}, Default: original, Auto: "ignore", Plugin: plugin,
-		Guards: config.Topics, Order: []string{"deny_all", "deny", autoNomatch, "ignore", "allow"},
+		Name: name, Type: config.Enum, Enum: []string{autoNomatch, perClientNomatch, "ignore", "deny", "deny_all", "allow"}, Default: original, Auto: "ignore", Plugin: plugin,
+		Guards: config.Topics, Order: []string{"deny_all", "deny", autoNomatch, perClientNomatch, "ignore", "allow"},
 		Doc: "What happens when none of a client's rules matches a topic. ignore passes the topic to the next " +
-			"plugin and the ACL file. So does auto, but the client's allow rules then count for mqtt.acl_nomatch = auto. " +
+			"plugin and the ACL file. So do auto and per_client, but the client's allow rules then count for mqtt.acl_nomatch = auto. " +
 			"deny rejects the topic if the client has any rules in this backend, and " +
 			"otherwise acts like ignore. deny_all always rejects the topic, like deny in EMQ 2.0 and 2.1. allow " +
 			"always permits the topic. If the query for rules is set, and this key is auto or not set, mqtt.acl_nomatch = auto " +
@@ -50,7 +51,8 @@ func (n Nomatch) Close(rules *acl.Rules, known bool) engine.Authorizer {
 	if n.decidesAll() || known && n.Policy == "deny" {
 		_ = rules.Add(acl.Rule{Deny: n.Policy != "allow", Publish: true, Subscribe: true}) // a rule for all topics is always valid
 	}
-	rules.SetHasAllowRule(n.confinesAll || n.Policy == autoNomatch && rules.HasAllowRule())
+	countsAllowRules := n.Policy == autoNomatch || n.Policy == perClientNomatch
+	rules.SetHasAllowRule(n.confinesAll || countsAllowRules && rules.HasAllowRule())
 	if rules.Len() == 0 && !rules.HasAllowRule() {
 		return nil
 	}

@@ -38,11 +38,11 @@ func TestNomatch(t *testing.T) {
 	}
 }
 
-func TestOnlyAutoLetsAllowRowsConfine(t *testing.T) {
+func TestWhichPoliciesLetAllowRowsConfine(t *testing.T) {
 	for _, c := range []struct {
 		policy         string
 		isDenial, want bool
-	}{{autoNomatch, false, true}, {autoNomatch, true, false}, {"ignore", false, false}} {
+	}{{autoNomatch, false, true}, {autoNomatch, true, false}, {perClientNomatch, false, true}, {perClientNomatch, true, false}, {"ignore", false, false}} {
 		var rules acl.Rules
 		if err := rules.Add(acl.Rule{Deny: c.isDenial, Publish: true, Topic: "own"}); err != nil {
 			t.Fatal(err)
@@ -61,9 +61,10 @@ func TestStatedQueryConfinesClientsWithoutRows(t *testing.T) {
 		"":                   false,
 		"auth.x.acl_query=":  false,
 		"auth.x.acl_query=q": true,
-		"auth.x.acl_query=q auth.x.acl_nomatch=auto":   true,
-		"auth.x.acl_query=q auth.x.acl_nomatch=ignore": false,
-		"auth.x.acl_query=q auth.x.acl_nomatch=deny":   false,
+		"auth.x.acl_query=q auth.x.acl_nomatch=auto":       true,
+		"auth.x.acl_query=q auth.x.acl_nomatch=ignore":     false,
+		"auth.x.acl_query=q auth.x.acl_nomatch=deny":       false,
+		"auth.x.acl_query=q auth.x.acl_nomatch=per_client": false,
 	} {
 		cfg, err := config.Load(table, config.LoadOptions{Set: strings.Fields(settings)})
 		testkit.Must(t, err)

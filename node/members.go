@@ -296,6 +296,9 @@ func (m *members) awaitsRestart() bool {
 		return false
 	}
 	m.gate.Set(gate.CatchingUp, errCatchingUp)
+	if err := m.credentials.Forget(); err != nil { // the start would take the configured credentials for deleted ones
+		m.log.Error("cannot reset the record of the configured credentials", "err", err)
+	}
 	return true
 }
 

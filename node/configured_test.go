@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -68,6 +69,7 @@ func (c *configuredNode) reload(settings string) error {
 func (c *configuredNode) downgrade() {
 	c.stop()
 	testkit.WriteFile(c.t, filepath.Join(c.settings["node.data_dir"], "format"), []byte("3\n"))
+	testkit.Must(c.t, os.Remove(filepath.Join(c.settings["node.data_dir"], "credentials.configured")))
 }
 
 // wantLogins checks NAME:PASSWORD pairs. One that begins with "-" must be refused, and ":" is a client without a username.
@@ -160,8 +162,19 @@ func TestUnloadedPluginStaysUnloadedAndIsReported(t *testing.T) {
 	testkit.Must(t, c.restart("auth.user.3.username=eve auth.user.3.password=first"))
 	c.wantLogins("ann:wrong") // as a local client
 	c.wantLog("lacewing ctl plugins load auth_username")
+	c.Announce()
 	if c.wantLog("users exist, but their plugin is not loaded"); strings.Contains(c.log.String(), "allow_anonymous true") {
 		t.Errorf("the log suggests opening a node that has users:\n%s", c.log)
+	}
+}
+
+func TestLostFormatFileIsNoUpgrade(t *testing.T) {
+	t.Parallel()
+	c := newConfiguredNode(t, annAndBob+"mqtt.allow_anonymous=true")
+	c.stop()
+	testkit.Must(t, os.Remove(filepath.Join(c.settings["node.data_dir"], "format")))
+	if testkit.Must(t, c.restart("")); len(c.Config().KeptValues()) > 0 {
+		t.Errorf("the start has stored %v", c.Config().KeptValues())
 	}
 }
 

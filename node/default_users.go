@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
 	"github.com/lacewing-mqtt/lacewing/internal/configured"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -20,8 +21,6 @@ import (
 const (
 	defaultPasswordKey = "dashboard.default_user.password"
 	bootstrapAppKey    = "management.bootstrap_app"
-	// credentialsFile, in the data directory, holds the configured.Record.
-	credentialsFile = "credentials.configured"
 )
 
 // openConfiguredCredentials reads what the node has stated before. The metadata must be open.
@@ -30,7 +29,7 @@ func (n *Node) openConfiguredCredentials() error {
 		return nil
 	}
 	var err error
-	if n.credentials, err = configured.Open(n.data.file(credentialsFile)); err != nil {
+	if n.credentials, err = configured.Open(n.data.file(upgrade.CredentialsFile)); err != nil {
 		n.logging.always.Warn("cannot read which credentials the configuration had: a password that has changed since is ignored", "err", err)
 	}
 	if n.meta.IsEmpty() {

@@ -36,6 +36,7 @@ func prepareUpgrade(t *testing.T, rules, permission, settings string) upgradedNo
 	nodetest.Close(t, n)
 	testkit.WriteFile(t, filepath.Join(u.dir, "access-stamp"), []byte("94406bf95e2f9c92/allow/internal 0\n"))
 	testkit.WriteFile(t, filepath.Join(u.dir, "format"), []byte("2\n"))
+	testkit.Must(t, os.Remove(filepath.Join(u.dir, "credentials.configured")))
 	return u
 }
 

@@ -14,11 +14,16 @@ import (
 // presentFormat is the format of a directory that this release has served.
 const presentFormat = 4
 
+// CredentialsFile, in the data directory, records the configured credentials. No earlier release has it, and a start writes it only after
+// it has raised the format.
+const CredentialsFile = "credentials.configured"
+
 // isUpgrade reports whether an earlier release was the last to serve the directory.
 func (d Directory) isUpgrade() bool {
 	text, _ := d.read("format")
 	format, _ := strconv.Atoi(text)
-	return format < presentFormat && d.hasMetadata() && (d.has("access-stamp") || d.predatesTranslation())
+	isPresent := format >= presentFormat || d.has(CredentialsFile) // a lost format file must not bring back the earlier behavior
+	return !isPresent && d.hasMetadata() && (d.has("access-stamp") || d.predatesTranslation())
 }
 
 // DormantUsers returns the settings that keep the users which are stated today from loading their plugin.

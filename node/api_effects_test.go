@@ -35,7 +35,7 @@ func TestBanOfOneUsersClients(t *testing.T) {
 	for id, user := range map[string]string{"a": "pump1", "b": "pump1", "c": "pump10", "d": "Pump1"} {
 		connect(t, n, id, credentials(user, "x"))
 	}
-	lacewingAPI(t, n, 200, "POST", "bans", object{"type": "client_id", "value": "b", "reason": "stolen"})
+	lacewingAPI(t, n, 200, "POST", "bans", object{"type": "client_id", "value": "b", "reason": "stolen", "disconnect": false})
 	lacewingAPI(t, n, 200, "POST", "bans", object{"type": "ip_address", "value": "10.1.0.0/16"})
 	awaitText(t, n, "clients?q="+url.QueryEscape("user=pump1"), "total:2")
 	lacewingAPI(t, n, 200, "POST", "clients/actions", object{"action": "ban", "q": "user=pump1", "expected": 2})

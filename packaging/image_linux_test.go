@@ -181,13 +181,13 @@ func TestImage(t *testing.T) {
 		c.stop()
 
 		c = e.start(t, "first", "-v first:/data -e "+passwordVar+"=configured IMAGE")
-		c.awaitLog("default admin password replaced")
+		c.awaitLog("configured credential changed.*kind=admin_user")
 		c.wantLogin("configured", loggedIn)
 		c.mustExec("lacewing ctl admins passwd admin chosen")
 		c.stop()
 
 		c = e.start(t, "first", "-v first:/data -e "+passwordVar+"=configured IMAGE")
-		c.awaitLog("configured admin password is ignored")
+		c.awaitLog("configured credential is ignored.*kind=admin_user")
 		c.wantLogin("chosen", loggedIn)
 		c.wantLogin("configured", wrongPassword)
 	})

@@ -19,7 +19,7 @@ var (
 	// skippedFiles have a check of their own, are rewritten by every start that cannot read them, or are left over from earlier damage.
 	skippedFiles = []string{
 		"store", "replicas", "raft", "raft.*", "format", "node_id", "seal.key", "access-stamp", "translated", "lost+found", "store.originals",
-		"restrictions.variables", "upgrade.json", "*.damaged*", "*/*.damaged",
+		"restrictions.variables", "credentials.configured", "upgrade.json", "*.damaged*", "*/*.damaged",
 	}
 	// expendableFiles are those without which a node starts, and admits nobody whom it would reject otherwise.
 	expendableFiles = []string{

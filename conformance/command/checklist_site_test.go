@@ -117,6 +117,10 @@ func startSite(t *testing.T, c setup) *site {
 		key, value, _ := strings.Cut(pair, "=")
 		s.Settings[key] = value
 	}
+	if !strings.Contains(s.Settings["plugins.loaded"], "auth_username") { // a configured user would load that plugin
+		delete(s.Settings, "auth.user.1.username")
+		delete(s.Settings, "auth.user.1.password")
+	}
 	startAndAwait(t, s.Node)
 	if c.command != nil {
 		s.ctl(c.command...)

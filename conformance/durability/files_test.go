@@ -48,7 +48,7 @@ var fileKinds = []fileKind{
 	{"raft/committed", starts, starts, starts, starts, starts},
 	{"node_id", starts, starts, starts, starts, starts},
 	{"seal.key", starts, starts, starts, starts, starts},
-	{"format", deleted, starts, starts, starts, starts},
+	{"format", starts, starts, starts, starts, starts},
 	{"cookie", starts, starts, starts, starts, repaired},
 	{"certs/cert.pem", repaired, repaired, starts, starts, repaired},
 	{"certs/key.pem", repaired, repaired, starts, starts, repaired},
@@ -57,6 +57,7 @@ var fileKinds = []fileKind{
 	{"translates", starts, starts, starts, starts, starts},
 	{"access-stamp", starts, starts, starts, starts, starts},
 	{"restrictions.variables", starts, starts, starts, starts, starts},
+	{"credentials.configured", starts, starts, starts, starts, starts},
 	{"history*", starts, starts, starts, starts, starts},
 	{"*lock", starts, starts, starts, starts, starts},
 }
@@ -256,6 +257,11 @@ func TestDamagedFiles(t *testing.T) {
 			})
 		}
 	}
+	t.Run("format too high", func(t *testing.T) {
+		x := original.clone(t)
+		testkit.WriteFile(t, x.find("format"), []byte("9\n"))
+		x.expect(t, deleted)
+	})
 	t.Run("store missing", func(t *testing.T) {
 		x := original.clone(t)
 		testkit.Must(t, os.RemoveAll(filepath.Join(x.Dir, "store")))

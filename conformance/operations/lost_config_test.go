@@ -33,7 +33,7 @@ func declaredGuards(t *testing.T) (rows []guardRow) {
 	dir, ca := t.TempDir(), testkit.NewCA(t)
 	texts := map[string]string{
 		"external": "127.0.0.1:8084", "zone": "plant", "mountpoint": "users/%u/", "tenant": "acme", "1": "deny 192.0.2.0/24",
-		"order": "auth_username", "trusted_proxies": "192.0.2.1", "proxy_address_header": "", "client_attrs": "site = username",
+		"order": "auth_username", "auth_plugins": "auth_username", "trusted_proxies": "192.0.2.1", "proxy_address_header": "", "client_attrs": "site = username",
 		"cacertfile": testkit.WriteFile(t, filepath.Join(dir, "ca.pem"), ca.PEM()),
 		"crlfile":    testkit.WriteFile(t, filepath.Join(dir, "crl.pem"), ca.CRL(t, time.Now())),
 		"acl_file":   testkit.WriteFile(t, filepath.Join(dir, "rules.conf"), []byte(`{allow, all, pubsub, ["own/#"]}.`)),
@@ -192,7 +192,7 @@ func loseFlags(g guardsTest) {
 	for _, r := range g.rows {
 		g.first.Flags = append(g.first.Flags, r.key+"="+r.strict)
 	}
-	g.first.File, g.first.Flags = "", append(g.first.Flags, "plugins.loaded=dashboard,auth_username")
+	g.first.File, g.first.Flags = "", append(g.first.Flags, "plugins.loaded=dashboard,auth_username", "auth.user.1.username=ann", "auth.user.1.password=secret")
 	g.Restart(g.first)
 	g.first.AwaitProbe("/readyz", "ok")
 	g.first.Flags = nil

@@ -97,7 +97,7 @@ func TestMembershipDecidesWhoGetsIn(t *testing.T) {
 			wantLogin(t, n, "revoked", want.revoked)
 			for path, status := range map[string]int{"/api/v3/banned": want.read, "/api/node/backup": want.secrets, "/api/v3/nodes/" + n.Name + "/metrics": 200} {
 				if r, err := n.Call("GET", path, nil); err != nil || r.Status != status {
-					t.Errorf("%s: got %d (%v), want %d", path, r.Status, err, status)
+					t.Errorf("%s: got %d %s (%v), want %d", path, r.Status, r.Body, err, status)
 				}
 			}
 			if n.IsReady() != (c.state == "serving") {

@@ -122,7 +122,7 @@ func (w *web) all(more ...string) []string {
 // TestLogin has the documented answers, and those of services that are not quite as documented.
 func TestLogin(t *testing.T) {
 	w := newWeb(t)
-	b := plugintest.Start(t, Descriptor(), w.all("mqtt.allow_anonymous=true")...)
+	b := plugintest.Start(t, Descriptor(), w.all("mqtt.allow_anonymous=true", "auth.http.anonymous=refuse")...)
 	for _, tt := range []struct {
 		user, password string
 		want           packet.ReasonCode

@@ -3,6 +3,7 @@ package plugintest
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,7 +33,9 @@ func (s TLSServer) CheckVerification(t *testing.T) {
 		{"verify_none", []string{"verify=verify_none"}, true},
 		{"verify_none and another CA", []string{"verify=verify_none", otherCA}, true},
 		{"its CA", []string{ca}, true},
-		{"its CA and another name", []string{ca, otherName}, true},
+		{"its CA and another name", []string{ca, otherName}, false},
+		{"verify_ca and another name", []string{"verify=verify_ca", ca, otherName}, true},
+		{"verify_ca and another CA", []string{"verify=verify_ca", otherCA}, false},
 		{"another CA", []string{otherCA}, false},
 		{"verify_peer", []string{"verify=verify_peer"}, false},
 		{"verify_peer and its CA", []string{"verify=verify_peer", ca}, true},
@@ -47,7 +50,7 @@ func (s TLSServer) CheckVerification(t *testing.T) {
 			testkit.Retry(t, func() error {
 				_, code := b.Login(s.Login)
 				if !c.trusted {
-					return s.checkRejection(t, b, code)
+					return s.checkRejection(t, b, code, slices.Contains(c.keys, otherName))
 				}
 				if code != packet.Success {
 					return fmt.Errorf("got %v, want a successful login", code)
@@ -58,12 +61,16 @@ func (s TLSServer) CheckVerification(t *testing.T) {
 	}
 }
 
-func (s TLSServer) checkRejection(t *testing.T, b *Broker, code packet.ReasonCode) error {
+func (s TLSServer) checkRejection(t *testing.T, b *Broker, code packet.ReasonCode, hasOtherName bool) error {
 	if code != packet.ServerUnavailable {
 		t.Fatalf("got %v, want %v", code, packet.ServerUnavailable)
 	}
 	alerts := fmt.Sprint(b.Plugins.List()[0].Outages)
-	for _, want := range []string{s.Prefix + ".cacertfile", s.Prefix + ".verify = verify_none", "x509: "} {
+	remedies := []string{s.Prefix + ".cacertfile", s.Prefix + ".verify = verify_none"}
+	if hasOtherName {
+		remedies = []string{s.Prefix + ".server_name_indication", s.Prefix + ".verify = verify_ca"}
+	}
+	for _, want := range append(remedies, "x509: ") {
 		if !strings.Contains(alerts, want) || strings.Contains(alerts, "unreachable") {
 			return fmt.Errorf("got the alerts %s, want %q and no outage", alerts, want)
 		}

@@ -19,9 +19,10 @@ const (
 	byClearedCache                    // an operator wants new answers from the sources
 	byExpiry                          // an answer has expired, or its query has failed
 
-	allCauses    causes = 0xFF
-	outdatedStep        = 0x100
+	allCauses causes = 0xFF
 )
+
+const outdatedStep = 0x100
 
 func (c causes) has(any causes) bool { return c&any != 0 }
 

@@ -9,9 +9,13 @@ import "github.com/lacewing-mqtt/lacewing/engine/topic"
 type (
 	routeTrie struct{ trie any } // a *routeTrieOf
 	tailTrie  struct{ trie any } // a *tailTrieOf
+	partTrie  struct{ trie any } // a *partTrieOf
+	filterSet struct{ trie any } // a *filterSetOf, or nil
 
 	routeTrieOf = topic.Trie[filterNode, *filterNode]
 	tailTrieOf  = topic.Trie[tailFilter, *tailFilter]
+	partTrieOf  = topic.Trie[partNode, *partNode]
+	filterSetOf = topic.Trie[plainFilter, *plainFilter]
 )
 
 func newRouteTrie() routeTrie                     { return routeTrie{new(routeTrieOf)} }
@@ -43,3 +47,35 @@ func (t tailTrie) GetOrInsert(filter string, newValue func() *tailFilter) (value
 	return t.trie.(*tailTrieOf).GetOrInsert(filter, newValue)
 }
 func (t tailTrie) Delete(filter string) (old *tailFilter) { return t.trie.(*tailTrieOf).Delete(filter) }
+
+func newPartTrie() partTrie                    { return partTrie{new(partTrieOf)} }
+func (t partTrie) Get(filter string) *partNode { return t.trie.(*partTrieOf).Get(filter) }
+func (t partTrie) Match(name []byte, dst []*partNode) []*partNode {
+	return t.trie.(*partTrieOf).Match(name, dst)
+}
+func (t partTrie) GetOrInsert(filter string, newValue func() *partNode) (value *partNode, inserted bool) {
+	return t.trie.(*partTrieOf).GetOrInsert(filter, newValue)
+}
+func (t partTrie) Delete(filter string) (old *partNode) { return t.trie.(*partTrieOf).Delete(filter) }
+
+type plainFilter string
+
+// Key returns the filter.
+func (f *plainFilter) Key() string { return string(*f) }
+
+// set adds or removes a filter.
+func (s *filterSet) set(filter string, isMember bool) {
+	if s.trie == nil {
+		s.trie = new(filterSetOf)
+	}
+	if t := s.trie.(*filterSetOf); isMember {
+		t.GetOrInsert(filter, func() *plainFilter { return new(plainFilter(filter)) })
+	} else {
+		t.Delete(filter)
+	}
+}
+
+// matches reports whether a filter of s matches a topic.
+func (s *filterSet) matches(name string) bool {
+	return s.trie != nil && len(s.trie.(*filterSetOf).Match([]byte(name), nil)) > 0
+}

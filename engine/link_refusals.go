@@ -35,13 +35,8 @@ type peerRefusals struct {
 	mu     sync.RWMutex // a leaf
 	routes map[string]refusal
 	// filters has the unshared routes that refuse. This node's router lacks those that are parts of a wide filter.
-	filters topic.Trie[refusedFilter, *refusedFilter]
+	filters filterSet
 }
-
-type refusedFilter string
-
-// Key returns the filter.
-func (f *refusedFilter) Key() string { return string(*f) }
 
 // set changes the answer of a route. p.mu is held.
 func (p *peerRefusals) set(route string, r refusal) {
@@ -51,11 +46,7 @@ func (p *peerRefusals) set(route string, r refusal) {
 	if _, _, shared, ok := topic.ParseShare(route); shared || !ok {
 		return
 	}
-	if r == refusing {
-		p.filters.GetOrInsert(route, func() *refusedFilter { return new(refusedFilter(route)) })
-	} else {
-		p.filters.Delete(route)
-	}
+	p.filters.set(route, r == refusing)
 }
 
 // announced is what one side of a link has told the other.
@@ -336,7 +327,7 @@ func (s *Session) refusalOfPeer(b *Batch, topic, group string) refusal {
 	if group != "" || none {
 		return worst
 	}
-	if len(p.filters.Match([]byte(topic), nil)) > 0 {
+	if p.filters.matches(topic) {
 		return refusing
 	}
 	nodes := b.e.router.trie.Match([]byte(topic), nil)

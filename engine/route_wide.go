@@ -3,15 +3,13 @@ package engine
 import (
 	"cmp"
 	"slices"
-
-	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
 // wideSubs holds the unshared subscriptions of a filterNode that are granted in parts. It indexes them by their parts, so a fleet on #
 // costs a message only the devices that may read it (BenchmarkWideFilters). It is guarded by filterNode.mu.
 type wideSubs struct {
 	all       members
-	byPart    topic.Trie[partNode, *partNode]
+	byPart    partTrie
 	announced int32 // those that count in filterNode.plain
 }
 
@@ -38,7 +36,7 @@ func (n *filterNode) attach(u, old *sub) {
 		return
 	}
 	if n.wide == nil {
-		n.wide = new(wideSubs)
+		n.wide = &wideSubs{byPart: newPartTrie()}
 	}
 	w := n.wide
 	if w.all.put(u, nil); u.counter() != nil {

@@ -229,9 +229,6 @@ func (v sessionView) hasDelivered(seq uint64) bool {
 	return d == nil || d.begun >= seq || s.queue.Len() == int(s.queue.QoS0()) || s.queue.FirstSeq() > seq
 }
 
-// hasUnsent reports whether the queue or the window has a delivery that the current connection has not sent.
-func (v sessionView) hasUnsent() bool { return v.session.hasBacklog() }
-
 // offsets returns the first and the last offset in the queue of a stream, or zeros.
 func (v sessionView) offsets() (first, last uint64) {
 	if q := &v.session.queue; q.Len() > 0 {

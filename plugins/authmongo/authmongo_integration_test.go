@@ -135,8 +135,8 @@ func testLoginsAndRules(t *testing.T, addr string, db *mongo.Database) {
 	for name, want := range map[string]string{
 		"ann":    "u/ann/x c/x-c second both",
 		"root":   "u/ann/x c/x-c second both all other",
-		"almost": "u/ann/x c/x-c second both all other", // it has no rule document, so the next rules decide
-		"broken": "both",                                // its invalid entries are skipped
+		"almost": "",     // it has no rule document, and the stated query confines it
+		"broken": "both", // its invalid entries are skipped
 	} {
 		c := b.Connect(plugintest.User("c", name, "secret"))
 		var may []string

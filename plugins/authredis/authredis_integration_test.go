@@ -72,8 +72,8 @@ HSET mqtt_user:bob password public
 	if got := rights(b.Connect(plugintest.User("c2", "root", "public")), "any"); got != 3 {
 		t.Errorf("a superuser: got %d, want 3", got)
 	}
-	if got := rights(b.Connect(plugintest.User("c3", "bob", "public")), "any"); got != 3 {
-		t.Errorf("a user without topics is left to acl_nomatch: got %d, want 3", got)
+	if got := rights(b.Connect(plugintest.User("c3", "bob", "public")), "any"); got != 0 {
+		t.Errorf("the stated command confines a user without topics: got %d, want 0", got)
 	}
 	s.hash(t, "mqtt_acl:ann", "topic4", 3)
 	b.Pass(2 * time.Minute)
@@ -435,7 +435,7 @@ func BenchmarkLogin(b *testing.B) {
 func TestStrict(t *testing.T) {
 	s := start(t, dialer{}, 0)
 	for command, want := range map[string]packet.ReasonCode{"HMGET mqtt_user:%u password": packet.Success, "hget mqtt_user:%u password": packet.BadUserNameOrPassword} {
-		b := broker(t, s.address, "auth.redis.auth_cmd="+command, "mqtt.allow_anonymous=true")
+		b := broker(t, s.address, "auth.redis.auth_cmd="+command, "mqtt.allow_anonymous=true", "auth.redis.anonymous=refuse")
 		p, _ := b.Plugins.Running(name)
 		if got := login(b, "nobody", "p"); got != want || p.(*authRedis).Strict() != (want != packet.Success) {
 			t.Errorf("%s: got %v, and strict is %t", command, got, p.(*authRedis).Strict())

@@ -193,7 +193,8 @@ func TestNamesStayInTheFolder(t *testing.T) {
 func TestBrokenFiles(t *testing.T) {
 	r := start(t, nil, "lua_hook.max_instructions=1000")
 	for _, c := range [][2]string{
-		{"", "a.lua: missing function register_hook"},
+		{"", "a.lua is empty"},
+		{"-- nothing", "a.lua: missing function register_hook"},
 		{"while true do end", "a.lua:1: stopped after 10000 instructions"},
 		{"function register_hook() end", "returned no hook names"},
 		{"function register_hook() return 'on_publish' end", `a.lua:1: register_hook returned "on_publish", which`},

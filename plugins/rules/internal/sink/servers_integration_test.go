@@ -236,7 +236,7 @@ func TestMosquitto(t *testing.T) {
 	h := start(t, Settings{"type": "mqtt", "url": "mqtt://" + address, "topic": "up/${n}", "qos": "2"})
 	testkit.Must(t, h.probe())
 	h.put(`{"n":0}`, `{"n":"#"}`, `{"n":"a\tb"}`, `{"n":1}`)
-	h.wantDeadLetters("not a valid topic name", "the connection ends")
+	h.wantDeadLetters("not a valid topic name", "contains U+0009")
 	h.change(Settings{"qos": "0"})
 	h.put(`{"n":2}`)
 	for n, qos := range []packet.QoS{2, 2, 0} {

@@ -1,7 +1,7 @@
 import { segment, type CallOptions, type WithBytes } from './base';
 import { LacewingError } from './error';
 import { follow, type FollowedMessage, type FollowOptions } from './follow';
-import type { MessageProperties, NewMessage, NewRequest, Published, Reply, StreamMessage, UserProperty } from './lacewing';
+import type { MessageProperties, NewMessage, NewRequest, Published, Reply, UserProperty } from './lacewing';
 import { Operations } from './operations.gen';
 import { toBase64 } from './transport';
 import { createClient, type Client as GeneratedClient } from './v3/client';

@@ -42,7 +42,7 @@ const SinksLikeEMQX = 18
 // keeps confining after it has lost its allow rules.
 const Withdrawals = 18
 
-// RuleConditions is the level from which the cluster's access rules can have conditions on the QoS and the retain flag.
+// RuleConditions is the level from which the cluster's access rules can have conditions on the QoS, the retain flag and the zone.
 const RuleConditions = 18
 
 // WideFilters is the level from which a stored or moved subscription can have the granted parts of its filter. An older node would

@@ -136,7 +136,7 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 		if err != nil {
 			return out, err
 		}
-		if rules.OptionDependent() { // an older node could not parse the rules, and would deny everything
+		if rules.OptionDependent() || rules.SelectsZones() { // an older node could not parse the rules, and would deny everything
 			if err := s.cluster.Store.RequireLevel(ctx, featurelevel.RuleConditions); err != nil {
 				return out, admin.StoreError(err)
 			}

@@ -46,6 +46,7 @@ func TestPlacement(t *testing.T) {
 		}
 		b, en := w.e.NewBatch(), w.entryOf(tt.receivers)
 		b.role, b.spent, en.remote = tt.role, tt.spent, tt.remote
+		en.topic = "source" // which the rule matches
 		if got := b.place(en, nil); got != tt.want {
 			t.Errorf("%+v: got %d", tt, got)
 		}

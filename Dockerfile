@@ -1,6 +1,6 @@
 # The first stage builds a static binary. The default image contains only that binary, a CA bundle, /tmp and an empty data directory.
 # It runs on the builder's own CPU and cross-compiles, which is much faster than emulation.
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -9,8 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/lacewing-mqtt/lacewing/cluster/replica"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -149,7 +148,7 @@ func (r *Replicator) survivesElsewhere(id string) bool {
 func (r *Replicator) replaceHome(old string, reason error) (string, error) {
 	row, _ := r.s.View().Home(old)
 	r.copies.CheckInherited(old, row.Inherited) // the row of a retired home is deleted once the new home has one
-	id := uuid.NewString()
+	id := uuid.NewV4().String()
 	r.c.log.Warn("starting with a new, empty home", "reason", reason, "home", id)
 	if err := r.c.writeID(homeFile, id); err != nil {
 		return "", fmt.Errorf("update the data directory: %w", err)

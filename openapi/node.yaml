@@ -1585,7 +1585,7 @@ components:
         node: {type: string, example: emqx@127.0.0.1}
         version: {type: string, description: Lacewing version., example: 0.2.0}
         compatible: {type: string, description: The EMQ releases whose APIs the node implements., example: '2.3.11, 3.0.1'}
-        go: {type: string, description: 'Go version, operating system and architecture.', example: go1.26.8 linux/amd64}
+        go: {type: string, description: 'Go version, operating system and architecture.', example: go1.27.5 linux/amd64}
         uptime_seconds: {type: integer, format: int64}
         data_dir: {type: string}
         descriptors: {type: integer, format: int64, description: 'Limit on open files and sockets, or 0 if it is unknown.'}

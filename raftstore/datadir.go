@@ -10,9 +10,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"uuid"
 
 	"github.com/gofrs/flock"
-	"github.com/google/uuid"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/badblock"
@@ -119,7 +119,7 @@ func (s *Store) loadIdentity(files smallFiles, x *stored) error {
 	if id == "" && x.expected > 0 { // a new ID would not match the metadata
 		return fmt.Errorf("%w: %s is missing, or does not contain a node ID", ErrDamaged, nodeIDFile)
 	}
-	if d.nodeID = cmp.Or(id, uuid.NewString()); d.nodeID == files.nodeID {
+	if d.nodeID = cmp.Or(id, uuid.NewV4().String()); d.nodeID == files.nodeID {
 		return nil
 	}
 	return s.writeSmallFile(nodeIDFile, []byte(d.nodeID), x)

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
@@ -294,7 +294,7 @@ func (s *Store) Reset() error {
 	}
 	s.stop()
 	s.background.Wait() // the check of the files would put the ID back
-	return atomicfile.WriteFile(filepath.Join(s.dir.path, "node_id"), []byte(uuid.NewString()), 0o600)
+	return atomicfile.WriteFile(filepath.Join(s.dir.path, "node_id"), []byte(uuid.NewV4().String()), 0o600)
 }
 
 // Recover turns this node into a cluster of one with all of its log, including uncommitted entries. The other nodes

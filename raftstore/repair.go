@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
@@ -80,7 +80,7 @@ func (x *inspection) repair(o RepairOptions) error {
 			return err
 		}
 	}
-	f.nodeID = cmp.Or(f.nodeID, uuid.NewString())
+	f.nodeID = cmp.Or(f.nodeID, uuid.NewV4().String())
 	f.format = max(f.format, initialFormat)
 	return x.rewrite()
 }

@@ -14,8 +14,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
 	"github.com/lacewing-mqtt/lacewing/internal/badblock"
@@ -246,7 +246,7 @@ func (x *stored) resolveID(inFile string) string {
 		return inFile
 	case x.hasAlwaysBeenAlone():
 		return x.votedFor
-	case uuid.Validate(inFile) == nil:
+	case isUUID(inFile):
 		return inFile
 	}
 	return x.hint.node
@@ -260,4 +260,9 @@ func (x *stored) hasAlwaysBeenAlone() bool {
 	}
 	st, err := x.replay()
 	return err == nil && st.marks.Epoch == 0 && tree.Len(st.members) <= 1
+}
+
+func isUUID(text string) bool {
+	_, err := uuid.Parse(text)
+	return err == nil
 }

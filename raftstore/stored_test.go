@@ -9,8 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -40,7 +39,7 @@ func TestCommitHintShowsLostEntriesAndID(t *testing.T) {
 			return Options{Dir: dir}
 		}
 		wantCannotStart(t, name+" hint with an earlier log", copyWith(logName, earlier))
-		for _, id := range []string{s.NodeID(), "", uuid.NewString()} {
+		for _, id := range []string{s.NodeID(), "", uuid.NewV4().String()} {
 			again := open(t, copyWith(nodeIDFile, []byte(id)))
 			if isReported := again.LastDamage() != nil; again.NodeID() != s.NodeID() || isReported == (id == s.NodeID()) {
 				t.Errorf("%s hint with the ID %q: got the ID %q, and a report: %t", name, id, again.NodeID(), isReported)

@@ -81,7 +81,7 @@ if ((${#debian[@]} > 0)); then
 	[ "$(id -u)" = 0 ] || have sudo || fail "installing Debian packages needs root or sudo"
 fi
 ((${#conda[@]} == 0)) || have micromamba || fail "micromamba was not found. Install it, or put these programs on the PATH: ${conda[*]%:*}"
-((${#npm[@]} == 0)) || have npm || fail "npm was not found. Install Node.js 20.19 or later."
+((${#npm[@]} == 0)) || have npm || fail "npm was not found. Install Node.js 26 or later."
 
 ((${#debian[@]} == 0)) || install_debian
 for entry in "${conda[@]}"; do

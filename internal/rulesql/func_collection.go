@@ -4,8 +4,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 var collectionFunctions = map[string]*function{
@@ -118,8 +117,8 @@ func listFields(element func(key string, v Value) Value) *function {
 // contextFunctions read the input or the node's environment.
 var contextFunctions = map[string]*function{
 	"random":            cheap(0, 0, func(args) Value { return FloatValue(rand.Float64()) }),
-	"uuid_v4":           fn(0, 0, func(args) Value { return StringValue(uuid.NewString()) }),
-	"uuid_v4_no_hyphen": fn(0, 0, func(args) Value { return StringValue(strings.ReplaceAll(uuid.NewString(), "-", "")) }),
+	"uuid_v4":           fn(0, 0, func(args) Value { return StringValue(uuid.NewV4().String()) }),
+	"uuid_v4_no_hyphen": fn(0, 0, func(args) Value { return StringValue(strings.ReplaceAll(uuid.NewV4().String(), "-", "")) }),
 	"getenv":            fn(1, 1, func(a args) Value { return StringValue(os.Getenv("EMQXVAR_" + a.str(0))) }),
 
 	"qos": inputField("qos"), "clientid": inputField("clientid"), "username": inputField("username"),

@@ -1,10 +1,10 @@
 module github.com/lacewing-mqtt/lacewing-go
 
-go 1.24.0
+go 1.27.0
 
 require (
-	github.com/oapi-codegen/nullable v1.1.0
-	github.com/oapi-codegen/runtime v1.8.0
+	github.com/oapi-codegen/nullable v1.2.0
+	github.com/oapi-codegen/runtime v1.11.1
 )
 
 require (

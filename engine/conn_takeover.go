@@ -157,9 +157,13 @@ func (c *Conn) endAfterInput(isFed func() bool) {
 	if c.ended.Load() {
 		return
 	}
+	isForced := !isHandled && e.ctx.Err() == nil
+	if isForced {
+		c.stopInput()
+	}
 	b := e.borrowBatch()
 	defer b.release()
-	if isHandled || e.ctx.Err() != nil {
+	if !isForced {
 		c.end(b, t.how)
 		return
 	}
@@ -168,9 +172,23 @@ func (c *Conn) endAfterInput(isFed func() bool) {
 		e.log.Warn("client has reconnected: dropped the blocked input of its previous connection", "clientid", c.session.clientID,
 			"peer", c.info.Peer, "waited", blockedInputTimeout, "messages", c.unhandled.Load(), loglimit.Key, suppressed)
 	}
+	c.end(b, t.forced())
+}
+
+// stopInput keeps the waits of c from continuing with their packets. It lets a packet that is being routed finish, so that the will follows it.
+// A handler that takes longer is in a hook or a rule, and checks afterward whether c has ended.
+func (c *Conn) stopInput() {
+	c.activity.Or(inputOverdue)
+	ctx, cancel := context.WithTimeout(c.l.e.ctx, maxInputPoll)
+	defer cancel()
+	c.pollInput(ctx, func() bool { return !c.hasHandler() })
+}
+
+// forced returns the end of a connection whose input is still blocked.
+func (t *takeover) forced() ending {
 	how := t.how
 	how.detail = "its last packets were dropped, because they were still blocked after " + blockedInputTimeout.String()
-	c.end(b, how)
+	return how
 }
 
 // awaitOwnEnd gives an active socket closeGrace, and then waits until the driver has passed on what has arrived. It returns false if the

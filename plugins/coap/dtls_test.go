@@ -6,10 +6,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/pion/dtls/v3"
+	"github.com/pion/dtls/v3/pkg/protocol/handshake"
 	"github.com/pion/transport/v5/deadline"
 	"github.com/plgd-dev/go-coap/v3/message/codes"
 
@@ -111,6 +113,35 @@ func TestDTLSOnASlowNetwork(t *testing.T) {
 		_, err = w.secureRequest("192.0.2.7:1", 0, &store)
 		w.equal("rejected after its key was removed", err != nil, true)
 		time.Sleep(time.Second)
+	}, "coap.dtls.psk_file="+keys)
+}
+
+// Minimal PSK devices send a ClientHello without an extensions block, which a server must accept (RFC 5246, 7.4.1.2).
+func TestDTLSAcceptsHelloWithoutExtensions(t *testing.T) {
+	keys := testkit.WriteFile(t, filepath.Join(t.TempDir(), "psk.txt"), []byte("one:secret"))
+	run(t, func(w *world, _ *coaptest.Device) {
+		device := w.Peer("coap:dtls", "192.0.2.5:1")
+		exchange := func(sequence byte, cookie []byte, want handshake.Type) []byte {
+			w.t.Helper()
+			body := slices.Concat(
+				[]byte{0xfe, 0xfd}, make([]byte, 32), // version and random
+				[]byte{0, byte(len(cookie))}, cookie, // no session ID
+				[]byte{0, 2, 0xc0, 0xa8, 1, 0}, // TLS_PSK_WITH_AES_128_CCM_8, no compression
+			)
+			size := byte(len(body))
+			device.Send(slices.Concat(
+				[]byte{22, 0xfe, 0xfd, 0, 0, 0, 0, 0, 0, 0, sequence, 0, 12 + size}, // record header
+				[]byte{1, 0, 0, size, 0, sequence, 0, 0, 0, 0, 0, size},             // handshake header
+				body,
+			))
+			b := device.Next()
+			if len(b) < 28 || b[0] != 22 || handshake.Type(b[13]) != want {
+				w.t.Fatalf("got %x, want a %v", b, want)
+			}
+			return b[25:]
+		}
+		request := exchange(0, nil, handshake.TypeHelloVerifyRequest)
+		exchange(1, request[3:], handshake.TypeServerHello) // the cookie follows the version and its own length
 	}, "coap.dtls.psk_file="+keys)
 }
 

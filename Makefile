@@ -96,7 +96,7 @@ setup:
 
 # race runs the race detector on the packages whose own goroutines share memory. YAML parsing and bcrypt are slow when
 # instrumented and share nothing, and the same goes for the tests in UNRACED.
-RACE = -race -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
+RACE = -race -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=go.yaml.in/yaml/v4/...=-race=false
 RACED = $(RACED_CORE) $(RACED_REST)
 RACED_CORE = ./engine ./engine/transport ./engine/store ./raftstore ./cluster/...
 RACED_REST = ./engine/inproc ./engine/topic \

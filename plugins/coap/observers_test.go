@@ -96,6 +96,7 @@ func TestMessagesDuringAddressChange(t *testing.T) {
 				return
 			}
 			d.Want(ack, codes.Content)
+			time.Sleep(headStart) // the session's deliveries have waited for the source too, and go to the old address first
 			for i := range 10 {
 				w.notified(fmt.Sprint(i))
 			}

@@ -98,7 +98,7 @@ func (s *Server) recordRefusal(c call, w http.ResponseWriter, r *http.Request, n
 		next(w, r)
 		return
 	}
-	out := &resultRecorder{statusRecorder: statusRecorder{ResponseWriter: w}}
+	out := &resultRecorder{ResponseWriter: w}
 	if next(out, r); out.status == http.StatusForbidden {
 		e := c.entry(r)
 		describeResult(&e, audit.Details{}, out, true)
@@ -120,7 +120,7 @@ func (s *Server) record(c call, w http.ResponseWriter, r *http.Request, next htt
 	if !repeatable {
 		e = log.Begin(ctx, e, c.op.auditFirst)
 	}
-	out := &resultRecorder{statusRecorder: statusRecorder{ResponseWriter: w}}
+	out := &resultRecorder{ResponseWriter: w}
 	returned, finished := false, false
 	finish := func() {
 		if finished {

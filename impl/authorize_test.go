@@ -173,9 +173,9 @@ func TestEveryOperationWithEveryRole(t *testing.T) {
 
 func TestUndeclaredRoleDeniesEverybody(t *testing.T) {
 	b := newBench(t)
-	for _, op := range []*operation{{id: "missing"}, {id: "misspelled", policy: policy{role: "Admin"}}, {id: "not open", policy: policy{role: noRole}}, {id: "open", policy: policy{open: true}}} {
+	for _, op := range []*operation{{id: "missing"}, {id: "misspelled", role: "Admin"}, {id: "not open", role: noRole}, {id: "open", open: true}} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil)
-		b.server.guard(call{match: match{op: op}, api: b.api("v3"), actor: controlActor(r)}, w, r, func(http.ResponseWriter, *http.Request) { t.Errorf("%s: the handler ran", op.id) })
+		b.server.guard(call{op: op, api: b.api("v3"), actor: controlActor(r)}, w, r, func(http.ResponseWriter, *http.Request) { t.Errorf("%s: the handler ran", op.id) })
 		if w.Code != http.StatusForbidden {
 			t.Errorf("%s: got %d, want 403", op.id, w.Code)
 		}

@@ -18,7 +18,7 @@ const tokenProtocol = "lacewing.token."
 
 // connectMQTT stands for mqttPath, which is in no OpenAPI document. The certificates, address filters and mountpoints of the MQTT
 // listeners do not apply there, so it needs the role that may read and publish any message through the API.
-var connectMQTT = &operation{id: "connect_mqtt", policy: policy{role: caller.Operator}}
+var connectMQTT = &operation{id: "connect_mqtt", role: caller.Operator}
 
 // serveMQTT admits the console's MQTT client for as long as its console login is valid. It accepts no password, because a browser
 // would also send a remembered one on behalf of another site.

@@ -69,7 +69,7 @@ func writeReady(w http.ResponseWriter, err error) {
 }
 
 // scrapeMetrics stands for /metrics, which is in no OpenAPI document.
-var scrapeMetrics = &operation{id: "scrape_metrics", policy: policy{role: caller.Viewer}}
+var scrapeMetrics = &operation{id: "scrape_metrics", role: caller.Viewer}
 
 // authorizeMetrics accepts requests from localhost, and from admin users and API keys that may read. For any other
 // request it writes the error response and returns false.
@@ -77,7 +77,7 @@ func (s *Server) authorizeMetrics(k Kind, w http.ResponseWriter, r *http.Request
 	if k == Control || origin(r).IsLoopback() {
 		return true
 	}
-	c := call{match: match{op: scrapeMetrics}}
+	c := call{op: scrapeMetrics}
 	var ok bool
 	if c.actor, ok = s.authenticate(k, anyAccount, w, r, nil, nil); !ok {
 		return false

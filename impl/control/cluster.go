@@ -78,7 +78,7 @@ func (h *handlers) ClusterForceLeave(ctx context.Context, request api.ClusterFor
 	case err == nil:
 		return api.ClusterForceLeave204Response{}, nil
 	case errors.Is(err, raftstore.ErrNotFound):
-		return api.ClusterForceLeave404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "the cluster has no member with that name"}}, nil
+		return api.ClusterForceLeave404JSONResponse{Message: "the cluster has no member with that name"}, nil
 	default:
 		return api.ClusterForceLeave409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
 	}

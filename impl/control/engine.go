@@ -16,7 +16,7 @@ func (h *handlers) DropSession(ctx context.Context, request api.DropSessionReque
 	session, _ := e.Session(request.ClientId)
 	switch err := e.DropSession(request.ClientId); {
 	case errors.Is(err, engine.ErrNotFound):
-		return api.DropSession404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "this node has no session for that client ID"}}, nil
+		return api.DropSession404JSONResponse{Message: "this node has no session for that client ID"}, nil
 	case errors.Is(err, engine.ErrNoQuorum):
 		return nil, admin.Fail(admin.Retryable, "the client is disconnected, but another node may have an earlier session; try again when this node has a quorum")
 	case err != nil:
@@ -49,7 +49,7 @@ func (h *handlers) ListRetained(_ context.Context, request api.ListRetainedReque
 // CleanRetained implements clean_retained.
 func (h *handlers) CleanRetained(_ context.Context, request api.CleanRetainedRequestObject) (api.CleanRetainedResponseObject, error) {
 	if !topic.ValidFilter(request.Params.Filter) {
-		return api.CleanRetained409JSONResponse{RefusedJSONResponse: api.RefusedJSONResponse{Message: "invalid topic filter"}}, nil
+		return api.CleanRetained409JSONResponse{Message: "invalid topic filter"}, nil
 	}
 	return api.CleanRetained200JSONResponse{Count: h.o.Engine().CleanRetained(request.Params.Filter)}, nil
 }

@@ -17,7 +17,7 @@ func (h *handlers) PeerState(ctx context.Context, _ api.PeerStateRequestObject) 
 	from, _ := cluster.PeerOf(ctx)
 	s, err := h.o.Cluster().State(from.ID)
 	if err != nil {
-		return api.PeerState503JSONResponse{UnavailableJSONResponse: api.UnavailableJSONResponse{Message: err.Error()}}, nil
+		return api.PeerState503JSONResponse{Message: err.Error()}, nil
 	}
 	return api.PeerState200JSONResponse(s), nil
 }
@@ -70,7 +70,7 @@ func (h *handlers) PeerReadIndex(ctx context.Context, _ api.PeerReadIndexRequest
 	from, _ := cluster.PeerOf(ctx)
 	i, err := h.o.Store().ReadIndex(ctx, from.ID)
 	if err != nil {
-		return api.PeerReadIndex503JSONResponse{UnavailableJSONResponse: api.UnavailableJSONResponse{Message: err.Error()}}, nil
+		return api.PeerReadIndex503JSONResponse{Message: err.Error()}, nil
 	}
 	return api.PeerReadIndex200JSONResponse{Index: int64(i)}, nil
 }

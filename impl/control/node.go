@@ -130,7 +130,7 @@ func notLeaderError(leader string) error {
 func (h *handlers) SetPassword(ctx context.Context, request api.SetPasswordRequestObject) (api.SetPasswordResponseObject, error) {
 	switch err := h.o.Store().SetUserPassword(ctx, request.Name, request.Body.Password); {
 	case errors.Is(err, raftstore.ErrNotFound):
-		return api.SetPassword404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "no admin user with that name"}}, nil
+		return api.SetPassword404JSONResponse{Message: "no admin user with that name"}, nil
 	case err != nil:
 		return api.SetPassword409JSONResponse{RefusedJSONResponse: refused(err)}, nil
 	}

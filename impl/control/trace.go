@@ -28,9 +28,9 @@ func (h *handlers) Trace(ctx context.Context, request api.TraceRequestObject) (a
 	}
 	switch {
 	case filter.ClientID == "" && filter.Topic == "":
-		return api.Trace409JSONResponse{RefusedJSONResponse: api.RefusedJSONResponse{Message: "specify a client ID or a topic filter to trace"}}, nil
+		return api.Trace409JSONResponse{Message: "specify a client ID or a topic filter to trace"}, nil
 	case filter.Topic != "" && !topic.ValidFilter(filter.Topic):
-		return api.Trace409JSONResponse{RefusedJSONResponse: api.RefusedJSONResponse{Message: "invalid topic filter"}}, nil
+		return api.Trace409JSONResponse{Message: "invalid topic filter"}, nil
 	}
 	length := 600 * time.Second
 	if p := request.Params.Seconds; p != nil {
@@ -197,7 +197,7 @@ func (h *handlers) StopTraces(_ context.Context, request api.StopTracesRequestOb
 		return true
 	})
 	if count == 0 {
-		return api.StopTraces404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "no such trace"}}, nil
+		return api.StopTraces404JSONResponse{Message: "no such trace"}, nil
 	}
 	return api.StopTraces200JSONResponse{Count: count}, nil
 }

@@ -16,7 +16,7 @@ var nameNouns = map[engine.Names]string{engine.NameUsername: "username", engine.
 // listProofs returns what each way of logging in to the listener proves.
 func (l ClientListener) listProofs() []engine.NamedProof {
 	info := l.Info()
-	byCertificate := engine.NamedProof{Name: "certificate", Proof: engine.Proof{Verified: engine.NameUsername}}
+	byCertificate := engine.NamedProof{Name: "certificate", Verified: engine.NameUsername}
 	if l.RequiresCert && info.PeerCertLogin {
 		return []engine.NamedProof{byCertificate}
 	}

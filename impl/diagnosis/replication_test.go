@@ -25,7 +25,7 @@ func TestReplicationTakesLagFromTheCurrentHost(t *testing.T) {
 		"b":      {homeWithLag("reported", "b", 2, new(int64(7))), homeWithLag("silent", "d", 2, new(int64(8)))},
 		"paused": {homeWithLag("adopted", "paused", 4, new(int64(9)))},
 	} {
-		r := nodeReport{NodeState: api.NodeState{Node: node}}
+		r := nodeReport{Node: node}
 		r.addReplication(&nodeapi.Replication{Homes: homes})
 		hosted = append(hosted, r.Hosted...)
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
-	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 )
 
 // author returns the name to record with a change.
@@ -168,7 +167,7 @@ func (h *handlers) ImportDeviceUsers(ctx context.Context, r api.ImportDeviceUser
 	}
 	// A slow upload may have used up the request's time. What follows has timeouts of its own.
 	status, err := h.admin.UserImports.Start(context.WithoutCancel(ctx), credentialKind(r.Params.Kind), file, access.ImportOptions{
-		Options:  userfile.Options{Algorithm: string(conv.Deref(r.Params.Algorithm)), SaltPosition: string(conv.Deref(r.Params.SaltPosition))},
+		Algorithm: string(conv.Deref(r.Params.Algorithm)), SaltPosition: string(conv.Deref(r.Params.SaltPosition)),
 		Existing: conv.Deref(r.Params.Existing), DryRun: conv.Deref(r.Params.DryRun), Disconnect: conv.Deref(r.Params.Disconnect),
 	})
 	return api.ImportDeviceUsers202JSONResponse(status), err

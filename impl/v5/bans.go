@@ -100,7 +100,7 @@ func (h *Handlers) CreateBan(ctx context.Context, r gen.CreateBanRequestObject) 
 		At: cmp.Or(at, h.admin.Cluster.Now().Unix()), DropsWill: true,
 	}
 	if _, active := h.admin.Access.ActiveBan(b.As, b.Who); active {
-		return gen.CreateBan400JSONResponse{InvalidJSONResponse: gen.InvalidJSONResponse{Code: alreadyExists, Message: fmt.Sprintf("%s %.100q is already banned", in.As, in.Who)}}, nil
+		return gen.CreateBan400JSONResponse{Code: alreadyExists, Message: fmt.Sprintf("%s %.100q is already banned", in.As, in.Who)}, nil
 	}
 	return gen.CreateBan200JSONResponse(banToAPI(b)), h.admin.Access.BanNow(ctx, b)
 }

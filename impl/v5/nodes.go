@@ -26,7 +26,7 @@ func (h *Handlers) GetStatus(_ context.Context, r gen.GetStatusRequestObject) (g
 // LogIn handles POST /login.
 func (h *Handlers) LogIn(ctx context.Context, r gen.LogInRequestObject) (gen.LogInResponseObject, error) {
 	token, _, err := h.admin.Accounts.NewToken(ctx, r.Body.Username, r.Body.Password)
-	refused := gen.LogIn401JSONResponse{UnauthorizedJSONResponse: gen.UnauthorizedJSONResponse{Code: "BAD_USERNAME_OR_PWD", Message: "wrong username or password"}}
+	refused := gen.LogIn401JSONResponse{Code: "BAD_USERNAME_OR_PWD", Message: "wrong username or password"}
 	switch admin.KindOf(err) {
 	case admin.LoginUnknown, admin.LoginWrong: // do not reveal which usernames exist
 		return refused, nil

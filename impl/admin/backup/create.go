@@ -70,7 +70,7 @@ type attempts struct {
 func (a *attempts) try(ctx context.Context) (*Backup, error) {
 	s := a.s
 	a.isLast = !time.Now().Before(a.deadline)
-	b := &Backup{Manifest: Manifest{Created: time.Now().UTC().Truncate(time.Second), Release: s.o.Release}, progress: a.progress}
+	b := &Backup{Created: time.Now().UTC().Truncate(time.Second), Release: s.o.Release, progress: a.progress}
 	a.progress.setStage(stageNodes)
 	if !admin.CatchUp(ctx, s.o.Cluster.Store.Sync) {
 		if !a.o.Partial {

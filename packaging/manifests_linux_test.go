@@ -103,15 +103,14 @@ func runNodes(t *testing.T, bin string, nodes map[string]map[string]string, all 
 		}
 		run(t, "cp", bin, filepath.Join(c.root, "lacewing"))
 		// The cleanup stops the nodes one by one for good, so the last two must not wait for the first.
-		cmd := exec.Command("/lacewing", "start", "--stop-on-eof", "--set", "cluster.stop_wait=1s")
-		cmd.Dir = "/"
+		// The shell waits for a line, because the node needs its address when it starts.
+		cmd := exec.Command("/bin/sh", "-c", `read -r _ && exec "$@"`, "sh", testkit.Program(t, "chroot"), fmt.Sprintf("--userspec=%d:%[1]d", user), "--groups=", c.root,
+			"/lacewing", "start", "--stop-on-eof", "--set", "cluster.stop_wait=1s")
 		cmd.Env = []string{"LACEWING_NODE__DATA_DIR=/data"}
 		for name, value := range nodes[name] {
 			cmd.Env = append(cmd.Env, name+"="+value)
 		}
-		cmd.SysProcAttr = &syscall.SysProcAttr{
-			Chroot: c.root, Credential: &syscall.Credential{Uid: uint32(user), Gid: uint32(user)}, Cloneflags: syscall.CLONE_NEWNET,
-		}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 		in, err := cmd.StdinPipe()
 		if err != nil {
 			t.Fatal(err)
@@ -119,6 +118,8 @@ func runNodes(t *testing.T, bin string, nodes map[string]map[string]string, all 
 		c.Process = testkit.Start(t, cmd)
 		t.Cleanup(func() { stop(t, c, in) })
 		connect(t, list, c)
+		_, err = io.WriteString(in, "\n")
+		testkit.Must(t, err)
 		list = append(list, c)
 	}
 	testkit.Retry(t, func() error {

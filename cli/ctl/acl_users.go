@@ -208,7 +208,8 @@ func locateListsError(text string, err error) error {
 	case wrongType && strings.TrimSpace(text)[0] == '{':
 		return errors.New(`the file has an object; if it is a response of EMQX's API, import its field "data"`)
 	case wrongType:
-		return fmt.Errorf("line %d: unexpected %s in %s", line(e.Offset), e.Value, cmp.Or(e.Field, "the file"))
+		field := strings.TrimLeft(e.Field, "0123456789.") // the line identifies the list better than its index
+		return fmt.Errorf("line %d: unexpected %s in %s", line(e.Offset), e.Value, cmp.Or(field, "the file"))
 	}
 	return err
 }

@@ -127,9 +127,9 @@ func TestBodies(t *testing.T) {
 			want("client_subscribe", ann+`,"topic":"t/+","opts":`+c.asked)
 			want("session_subscribed", ann+`,"topic":"t/+","opts":`+c.made)
 			testkit.Must(t, a.Publish("t/x", 2, true, "<\"\xff"))
-			want("message_publish", from+`,"topic":"t/x","qos":2,"retain":true,"payload":"<\"\ufffd","payload_base64":"PCL/","ts":T`)
+			want("message_publish", from+`,"topic":"t/x","qos":2,"retain":true,"payload":"<\"�","payload_base64":"PCL/","ts":T`)
 			for _, action := range []string{"message_delivered", "message_acked"} {
-				want(action, ann+","+from+`,"topic":"t/x","qos":1,"retain":false,"payload":"<\"\ufffd","payload_base64":"PCL/","ts":T`)
+				want(action, ann+","+from+`,"topic":"t/x","qos":1,"retain":false,"payload":"<\"�","payload_base64":"PCL/","ts":T`)
 			}
 			testkit.Must(t, a.Send(&packet.Unsubscribe{PacketID: 99, Filters: []string{"$queue/none", "t/+"}}))
 			want("client_unsubscribe", ann+`,"topic":"none","opts":{"share":"$queue"}`)

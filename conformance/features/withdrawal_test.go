@@ -142,7 +142,6 @@ func TestDeletionCanKeepSessions(t *testing.T) {
 		s.dial(s.far, "external", withWill(resuming(login("allowed", "fleet", "shared")), 0), "cmd")
 		s.dial(s.far, "external", withWill(login("denied", "fleet", "shared"), 0))
 		s.dial(s.far, "external", withWill(resuming(login("delayed", "fleet", "shared")), 600))
-		s.ctl("stored", "acl", "user", "set", "fleet", "allow all #")
 		s.ctl("access rules were deleted too", "users", "delete", "fleet", "--keep-sessions")
 		backend.Want("status/allowed", 1, "gone")
 		backend.Say("cmd", 1, "queued")

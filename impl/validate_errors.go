@@ -139,7 +139,9 @@ func translateRouterError(err error) error {
 	if m := routerFieldName.FindStringSubmatch(text); m != nil {
 		name = m[1]
 	} else if te, ok := errors.AsType[*json.UnmarshalTypeError](he); ok {
-		name = te.Field
+		if name = te.Field; name == "" && strings.HasPrefix(te.Value, "number ") { // the decoder does not locate errors in nullable fields
+			return &admin.Error{Kind: admin.BadParam, Message: fmt.Sprintf("the %.40s is out of range", te.Value)}
+		}
 	}
 	if name == "" {
 		return &admin.Error{Kind: admin.BadParam, Message: "a parameter has the wrong type or is out of range"}

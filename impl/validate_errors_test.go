@@ -50,7 +50,7 @@ func TestWholeNumbers(t *testing.T) {
 		{"/api/v3/mqtt/publish", `{"topic":"t","qos":1.5}`, 422, `'qos'`},
 		{"/api/v3/banned", `{"as":"client_id","who":"c","until":1e30}`, 422, `'until'`},
 		{"/api/v3/banned", `{"as":"client_id","who":"c","until":9223372036854775808}`, 422, `'until'`},
-		{"/api/v3/apps", `{"app_id":"b","expired":9223372036854775808}`, 422, `'expired'`},
+		{"/api/v3/apps", `{"app_id":"b","expired":9223372036854775808}`, 422, `the number 9223372036854775808 is out of range`},
 		{"/api/lacewing/v1/explain", `{"topic":"t","receiver":"c","qos":"1"}`, 400, `qos`},
 	} {
 		if w := b.ask(Control, near, "POST", c.path, c.body); w.Code != c.status || !strings.Contains(w.Body.String(), c.want) {

@@ -35,15 +35,16 @@ func (f *File) readJSON(text string) {
 	for err == nil && strings.TrimSpace(text[r.d.InputOffset():]) != "" {
 		err = r.readValue(true)
 	}
+	rest := text[r.d.InputOffset():]
+	next := strings.TrimLeft(rest, ",: \t\n") // the decoder's position is before a separator
 	switch {
 	case err == nil, err == errTooMany:
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		f.Fail(r.currentLine(), "the JSON text is incomplete")
 	case err == errNotUser:
 		f.Fail(r.currentLine(), "%v", err)
+	case next == "", errors.Is(err, io.ErrUnexpectedEOF):
+		f.Fail(r.currentLine(), "the JSON text is incomplete")
 	default: // the decoder's message would quote a character, possibly of a password
-		rest := text[r.d.InputOffset():]
-		next, problem := strings.TrimLeft(rest, " \t\n"), "the text is not valid JSON"
+		problem := "the text is not valid JSON"
 		if isComment(next) {
 			problem = "JSON does not allow comments; remove this one"
 		}

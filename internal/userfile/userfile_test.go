@@ -89,6 +89,7 @@ var rejected = []struct{ file, want string }{
 	{"[{\"username\": \"a\",\n/* new */ \"password\": \"b\"}]", "2 JSON does not allow comments; remove this one"},
 	{`[{"username": "a", "password": "hunter2"}`, "1 the JSON text is incomplete"},
 	{`["hunter2"]`, "1 expected a user"},
+	{`[{"username": "a", "password": "hunter2`, "1 the JSON text is incomplete"},
 	{`[{"username": "a", "password": true}]`, `1 the field "password" must be a string`},
 	{`[{"username": "a", "password": "1", "password": "hunter2"}]`, `1 the field "password" appears twice`},
 	{`[{"username": "a"}]`, "1 the user needs the fields"},

@@ -33,12 +33,12 @@ func breakingChanges(t *testing.T, old, current []byte) (found []string) {
 		}
 		return spec
 	}
-	report, sources, err := diff.GetWithOperationsSourcesMap(diff.NewConfig(), parse(old), parse(current))
+	report, err := diff.GetFromSpecInfo(diff.NewConfig(), parse(old), parse(current))
 	if err != nil {
 		t.Fatal(err)
 	}
 	config := checker.NewConfig(checker.GetAllChecks(), checker.WithSeverityLevels(levels))
-	for _, c := range checker.CheckBackwardCompatibility(config, report, sources) {
+	for _, c := range checker.CheckBackwardCompatibility(config, report) {
 		found = append(found, fmt.Sprintf("%s %s: %s", c.GetOperation(), c.GetPath(), c.GetUncolorizedText(checker.NewDefaultLocalizer())))
 	}
 	return found

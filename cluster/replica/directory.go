@@ -138,6 +138,9 @@ func (n *Node) openGroup(own bool, home string) error {
 	if err == nil && (!own && g.home != home || n.group(g.home) != nil) {
 		err = fmt.Errorf("%s holds a second copy of home %s", n.storeOptions(own, home).Dir, g.home)
 	}
+	if err == nil && !own {
+		err = n.recordVote(g.identity)
+	}
 	if err != nil {
 		return errors.Join(err, log.Close())
 	}

@@ -52,8 +52,7 @@ func (n *Node) takeReservedVote(group identity) error {
 		return err
 	}
 	defer n.leave()
-	record := filepath.Join(n.o.VotesDir, fmt.Sprintf("%016x", group.Copy))
-	if _, err := n.fs.ReadFile(record); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := n.fs.ReadFile(n.voteRecord(group)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	// The leader may have created a copy just before this node failed, and not have added it to the group.
@@ -66,20 +65,24 @@ func (n *Node) takeReservedVote(group identity) error {
 	if _, err := n.fs.List(n.copyDir(group.Home)); !errors.Is(err, fs.ErrNotExist) || n.group(group.Home) != nil {
 		return ignoreMissing(err)
 	}
-	if err := n.recordVote(record); err != nil {
-		_ = n.fs.Remove(record) // no copy was created, so the vote can still be taken; a record that stays only forfeits it
-		return fmt.Errorf("record a reserved vote: %w", err)
-	}
 	_, err := n.createCopy(group)
 	return err
 }
 
-// recordVote creates an empty file in Options.VotesDir, durably.
-func (n *Node) recordVote(path string) error {
+func (n *Node) voteRecord(id identity) string {
+	return filepath.Join(n.o.VotesDir, fmt.Sprintf("%016x", id.Copy))
+}
+
+// recordVote durably creates an empty file in Options.VotesDir, if the copy has a reserved ID. That happens after the copy exists, so that a
+// crash cannot forfeit the vote, and before the copy takes part in its group.
+func (n *Node) recordVote(id identity) error {
+	if n.o.VotesDir == "" || id.Copy != reservedID(id, n.o.Node) {
+		return nil
+	}
 	if err := n.fs.MkdirAll(n.o.VotesDir); err != nil {
 		return err
 	}
-	f, err := n.fs.Create(path)
+	f, err := n.fs.Create(n.voteRecord(id))
 	if err != nil {
 		return err
 	}

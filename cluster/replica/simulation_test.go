@@ -54,6 +54,11 @@ func TestReservedVoteSurvivesAFailedSync(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) { testkit.Must(t, simulate(t, 41648485, plant{}, counts{})) })
 }
 
+// In this run, a node loses power while it takes its reserved vote, which the home needs because the owner's disk is lost.
+func TestReservedVoteSurvivesAPowerLoss(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) { testkit.Must(t, simulate(t, 41652433, plant{}, counts{})) })
+}
+
 // TestSimulationCatchesPlantedErrors shows that the checks can fail.
 func TestSimulationCatchesPlantedErrors(t *testing.T) {
 	for _, c := range []struct {

@@ -177,9 +177,9 @@ func (c *Conn) leaveAnswers() {
 }
 
 // inheritAnswers gives c the answers for an earlier login that it would have asked for with the same values. They apply only if their
-// source fails.
+// source fails. A login that bypasses the rules would never renew them, and would pass them on however old they are.
 func (c *Conn) inheritAnswers(earlier []answer) {
-	if len(earlier) == 0 {
+	if len(earlier) == 0 || c.bypassesRules() {
 		return
 	}
 	info, queries := c.describe(), map[*source]uint64{}

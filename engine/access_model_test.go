@@ -651,6 +651,11 @@ func runAccessModel(t *testing.T, seed int, isWide bool) {
 	m.loseNode()
 }
 
+// In this run, a client is a superuser while its rows change, and then returns as an ordinary user while the backend fails.
+func TestSuperuserPassesOnNoOldAnswers(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) { runAccessModel(t, 640, false) })
+}
+
 // TestDeliveriesFollowTheAccessModel compares three nodes with a plain model. A message that the model forbids is a leak, and one that
 // the model requires must arrive. LACEWING_TEST_SEEDS sets the number of runs.
 func TestDeliveriesFollowTheAccessModel(t *testing.T) {

@@ -586,8 +586,9 @@ func (m *accessModel) step() {
 	default:
 		if c.maySubscribe(m.rulesOf(c), filter) {
 			c.filters = append(c.filters, filter)
+			_, isInParts := firstRule(m.rulesOf(c), c.id, filter)
 			for name, payload := range m.retained[c.node] {
-				if topic.Match(filter, name) {
+				if topic.Match(filter, name) && (!isInParts || c.grantsPart(m.rulesOf(c), filter, name)) {
 					c.due[payload] = name
 				}
 			}

@@ -198,6 +198,7 @@ func (s *simulation) shutDown() {
 	for _, e := range s.engines {
 		_ = e.close() // its node is gone
 	}
+	time.Sleep(time.Minute) // a store that was killed during its start may still wait for its hung disk, and a bubble must end empty
 }
 
 // step lets a little time pass under load, and checks what has happened.

@@ -468,6 +468,15 @@ func (m *accessModel) publishAll(node int) {
 	}
 }
 
+// hasReceived reports whether c has got a message. Time passes only while its deliveries wait for the backend to confirm a denial.
+func (m *accessModel) hasReceived(c *modelClient, payload string) bool {
+	if c.node >= 0 && engine.AwaitsConfirmation(m.cluster.nodes[c.node].e, c.id) {
+		m.expireAnswers()
+	}
+	c.work()
+	return slices.Contains(c.got, payload)
+}
+
 // settle waits until the connected clients have got everything, and reports what is missing.
 func (m *accessModel) settle() {
 	m.cluster.awaitRefreshes()
@@ -477,10 +486,10 @@ func (m *accessModel) settle() {
 			continue
 		}
 		marker := m.publish(c.node, "marker/for/client/"+c.id, false)
-		m.cluster.until("marker for "+c.id, func() bool { c.work(); return slices.Contains(c.got, marker) })
+		m.cluster.until("marker for "+c.id, func() bool { return m.hasReceived(c, marker) })
 		for payload, name := range c.due {
 			if rules := m.rulesOf(c); c.mayReceive(rules, name) {
-				m.cluster.until(fmt.Sprintf("%q for %s with %v and %v", payload, c.id, c.filters, rules), func() bool { c.work(); return slices.Contains(c.got, payload) })
+				m.cluster.until(fmt.Sprintf("%q for %s with %v and %v", payload, c.id, c.filters, rules), func() bool { return m.hasReceived(c, payload) })
 			}
 		}
 		clear(c.due)
@@ -533,7 +542,7 @@ func (m *accessModel) sendJobs() {
 		payload := m.publish(m.drawNode(), name, false)
 		copies := func() (n int) {
 			for _, c := range m.clients {
-				if c.work(); slices.Contains(c.got, payload) {
+				if m.hasReceived(c, payload) {
 					n++
 				}
 			}

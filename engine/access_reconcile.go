@@ -67,6 +67,7 @@ type subReview struct {
 	*sub
 	from, to            standing
 	assigned, isAllowed bool // as in sub
+	isUnconfirmed       bool // see plan.isUnconfirmed
 	toParts             Parts
 }
 
@@ -77,6 +78,7 @@ type plan struct {
 	why       causes
 	subs      []subReview
 	refreshAt int64
+	confirmAt int64           // see Session.confirmationTime; 0 for an offline session
 	revoked   map[string]bool // the topics of the undelivered messages to drop; nil if none had to be examined
 	// mayHaveUngranted means that the session may have undelivered messages that no active subscription matches.
 	mayHaveUngranted bool
@@ -107,13 +109,17 @@ func (x *subject) plan(why causes, k *check) *plan {
 	for _, u := range s.subs.all() {
 		p.subs = append(p.subs, subReview{sub: u, from: u.standing(), to: u.standing(), toParts: u.parts(), assigned: u.assigned, isAllowed: u.wasAllowed})
 	}
-	p.mayHaveUngranted = s.mayHaveUngranted()
+	if p.mayHaveUngranted = s.mayHaveUngranted(); x.conn != nil {
+		p.confirmAt = s.confirmationTime()
+	}
 	s.subMu.Unlock()
 
 	for i := range p.subs {
 		u := &p.subs[i]
 		if p.newerThan = 0; k.isPoll && (u.from == subSuspended || u.isWide()) {
 			p.newerThan = k.since
+		} else if u.from == subSuspended {
+			p.newerThan = p.oldestConfirmingAnswer()
 		}
 		switch f := p.decideSub(u.sub); {
 		case u.from == subSuspended:
@@ -155,6 +161,7 @@ func (p *plan) reviewSuspended(u *subReview, f finding) {
 	default:
 		// No delivery will ever start a refresh for it, so a source that may allow it is polled.
 		p.follow(f)
+		u.isUnconfirmed = p.isUnconfirmed(f)
 		p.resumes = p.resumes || !isOffline && f.question != nil
 		p.polls = p.polls || f.usesSource && !p.s.e.followsOriginal()
 	}
@@ -237,6 +244,10 @@ func (p *plan) reviewUngranted() {
 		return
 	}
 	gone, kept, replayed := screenOf(suspended), screenOf(active), replayedBy(suspended)
+	if p.awaitsConfirmation(kept) {
+		p.holds = true
+		return
+	}
 	if s.moving.Load() != nil {
 		// More messages may arrive from the old home. Unless the permissions can judge each, deliveries wait for recordEdit.endArrival.
 		isJudgedLater := p.mayHideTopics() && len(replayed.filters) == 0 && p.policy.List(p.who, p.answers).IsComplete()
@@ -322,6 +333,7 @@ func (p *plan) applyConnected(b *Batch, c *change) {
 	for _, u := range allowed {
 		s.setStanding(b, u, subActive)
 	}
+	p.updateConfirmation(len(c.suspended) > 0)
 	if p.isSettled() && len(c.suspended) == 0 {
 		// A verdict that this check did not need would never be renewed. One that a SUBSCRIBE has just added is asked for again.
 		keepVerdicts(p.answers.cache, func(filter string) bool { return p.used[filter] })

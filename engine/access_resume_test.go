@@ -226,7 +226,83 @@ func TestResumeAsksTheBackendBeforeAnyDelivery(t *testing.T) {
 		x.send("news")
 		backend.Store(parseRules(t, ""))
 		x.login("7")
+		x.elapse(20 * time.Second)
 		x.want("[]")
+	})
+}
+
+// A table that is being refilled, or a proxy that answers 404, denies everything for a moment.
+func TestBackendHasToConfirmADenialBeforeAQueueIsDropped(t *testing.T) {
+	empty, filled := parseRules(t, ""), parseRules(t, allowNews)
+	for name, c := range map[string]struct {
+		meanwhile func(*resumeScene, *changingBackend)
+		want      string
+	}{
+		"corrected": {want: "[news flat/7/door]", meanwhile: func(x *resumeScene, backend *changingBackend) {
+			x.elapse(10 * time.Second)
+			backend.Store(filled)
+			x.elapse(3 * time.Second)
+		}},
+		"corrected after an outage": {want: "[news flat/7/door]", meanwhile: func(x *resumeScene, backend *changingBackend) {
+			backend.down.Store(true)
+			x.elapse(time.Minute)
+			backend.Store(filled)
+			backend.down.Store(false)
+			x.elapse(3 * time.Second)
+		}},
+		"corrected while offline": {want: "[news flat/7/door]", meanwhile: func(x *resumeScene, backend *changingBackend) {
+			x.phone.giveUp()
+			x.elapse(time.Minute)
+			backend.Store(filled)
+			x.login("7")
+		}},
+		"wrong again later": {want: "[news flat/7/door]", meanwhile: func(x *resumeScene, backend *changingBackend) {
+			x.phone.giveUp()
+			backend.Store(filled)
+			x.elapse(time.Minute)
+			backend.Store(empty)
+			x.login("7")
+			x.elapse(2 * time.Second)
+			backend.Store(filled)
+			x.elapse(3 * time.Second)
+		}},
+		"confirmed": {want: "[flat/7/door]", meanwhile: func(x *resumeScene, _ *changingBackend) {
+			x.elapse(14 * time.Second)
+			if x.phone.work(); len(x.phone.got) > 0 {
+				x.t.Errorf("got %q during the wait", x.phone.got)
+			}
+			x.elapse(4 * time.Second)
+		}},
+		"confirmed at the next login": {want: "[flat/7/door]", meanwhile: func(x *resumeScene, _ *changingBackend) {
+			x.phone.giveUp()
+			x.elapse(time.Minute)
+			x.login("7")
+		}},
+	} {
+		for event, happen := range resumeEvents {
+			t.Run(name+", "+event, func(t *testing.T) {
+				backendKinds(t, func(t *testing.T, x *resumeScene, backend *changingBackend) {
+					x.phone.giveUp()
+					x.send("news", "flat/7/door")
+					happen(x)
+					backend.Store(empty)
+					x.login("7")
+					x.awaitRefreshes()
+					c.meanwhile(x, backend)
+					x.want(c.want)
+				})
+			})
+		}
+	}
+}
+
+func TestDenialWithoutQueuedMessagesDelaysNothing(t *testing.T) {
+	backendKinds(t, func(t *testing.T, x *resumeScene, backend *changingBackend) {
+		x.phone.giveUp()
+		x.send("flat/7/door")
+		backend.Store(parseRules(t, ""))
+		x.login("7")
+		x.want("[flat/7/door]")
 	})
 }
 

@@ -43,6 +43,7 @@ type sessionAccess struct {
 	withheld atomic.Int64             // messages whose topics the rules have hidden
 	denied   atomic.Int64             // undelivered messages that the rules have taken from the client
 
+	confirmAt    atomic.Int64           // see Session.confirmationTime
 	lastWithheld atomic.Pointer[string] // the clipped topic of the last withheld message
 }
 

@@ -71,3 +71,9 @@ func (f *Fleet) Connect(id string, list ...packet.Packet) (feed func([]byte)) {
 		f.batch.Flush()
 	}
 }
+
+// AwaitsConfirmation reports whether a source still has to confirm a denial for a connected client.
+func AwaitsConfirmation(e *Engine, clientID string) bool {
+	c := e.connOf(clientID)
+	return c != nil && c.session.confirmationTime() != 0
+}

@@ -1,0 +1,83 @@
+package engine
+
+import (
+	"iter"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+)
+
+// A source can deny everything by mistake, as a table that is being refilled or a proxy that answers 404 does. The subscriptions are
+// suspended at once, but dropping their queued messages cannot be undone. A persistent session therefore keeps those messages, and gets
+// no deliveries, until the source allows them again or still denies them after confirmationDelay.
+
+const (
+	confirmationDelay = 15 * time.Second
+	// confirmationPoll is how old an answer may be during that delay.
+	confirmationPoll = time.Second
+)
+
+// confirmationTime returns the instant from which an answer confirms the last suspension of s, or 0 if that needs no confirmation.
+func (s *Session) confirmationTime() int64 {
+	if access := s.access.Load(); access != nil {
+		return access.confirmAt.Load()
+	}
+	return 0
+}
+
+// oldestConfirmingAnswer returns the instant before which answers about the suspended subscriptions count as expired, or 0.
+func (p *plan) oldestConfirmingAnswer() int64 {
+	if p.now < p.confirmAt {
+		return p.now - int64(confirmationPoll)
+	}
+	return p.confirmAt
+}
+
+// isUnconfirmed reports whether f, the denial of a suspended subscription, may still turn out to be a mistake of a source.
+func (p *plan) isUnconfirmed(f finding) bool {
+	isConfirmed := p.now >= p.confirmAt && f.isFinal() && !f.failed
+	return p.confirmAt != 0 && f.usesSource && !isConfirmed
+}
+
+// awaitsConfirmation reports whether the session may have undelivered messages that it would lose through an unconfirmed denial. kept
+// has the filters of its active subscriptions.
+func (p *plan) awaitsConfirmation(kept *screen) (awaits bool) {
+	var unconfirmed []*sub
+	for _, u := range p.subs {
+		if u.to == subSuspended && u.isUnconfirmed && u.reader == nil { // a replay keeps its position
+			unconfirmed = append(unconfirmed, u.sub)
+		}
+	}
+	if len(unconfirmed) == 0 {
+		return false
+	}
+	gone := screenOf(unconfirmed)
+	isAtRisk := func(d *slot) bool {
+		return d.Msg != nil && d.Flags&queue.Open == 0 && gone.covers(d.Msg.Topic) && !kept.covers(d.Msg.Topic)
+	}
+	p.s.view(func(v sessionView) {
+		awaits = v.status().paged > 0 || containsSlot(v.window, isAtRisk) || containsSlot(v.queued, isAtRisk)
+	})
+	return awaits
+}
+
+func containsSlot(slots iter.Seq[*slot], matches func(*slot) bool) bool {
+	for d := range slots {
+		if matches(d) {
+			return true
+		}
+	}
+	return false
+}
+
+// updateConfirmation begins the delay after a suspension, and ends it once the undelivered messages have been judged. Session.subMu is held.
+func (p *plan) updateConfirmation(hasSuspended bool) {
+	s := p.s
+	isOrdered := p.why.has(byRules|byClearedCache) && !p.why.has(byNewLogin) // by an operator
+	switch {
+	case hasSuspended && !isOrdered && s.isPersistent() && s.e.hasSources() && !s.e.followsOriginal() && s.mayHaveUngranted():
+		s.ensureAccess().confirmAt.Store(p.now + int64(confirmationDelay))
+	case p.confirmAt != 0 && (hasSuspended || !p.holds):
+		s.ensureAccess().confirmAt.Store(0)
+	}
+}

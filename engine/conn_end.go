@@ -30,7 +30,8 @@ func (x *ending) isBreak() bool {
 }
 
 // end closes the connection, whatever the reason. It may be called from any goroutine, and only the first call has an
-// effect. That call detaches the session, publishes the will and calls the hooks.
+// effect. That call detaches the session, publishes the will and calls the hooks. If there is a will while a packet is being handled, the
+// last two steps are left to the end of that handling, so that the packet's message precedes the will.
 func (c *Conn) end(b *Batch, x ending) {
 	c.beginHandling()
 	defer c.endHandling()
@@ -71,26 +72,68 @@ func (c *Conn) end(b *Batch, x ending) {
 	if x.lateWill && hadWill && !e.homes.copies.isPublished(left) {
 		e.dropLateWill(s.clientID)
 	}
+	r := endReport{ending: x, session: s, will: w, hadWill: hadWill, sessionEnded: sessionEnded, connectedFired: connectedFired}
+	// A handler that begins after this check finds c.ended set, and routes nothing.
+	if hasOtherHandler := c.activity.Load()&activeHandlers > 1; w != nil && hasOtherHandler {
+		e.sessions.ending.postpone(c, r)
+		c.activity.Or(reportPostponed)
+		b.fireHooks()
+		return
+	}
+	c.reportEnd(b, r)
+}
+
+// An endReport is what remains of Conn.end once the connection is closed and has left its session.
+type endReport struct {
+	ending
+	session *Session // nil if the client has not got one
+	will    *will    // nil unless it is due now
+
+	hadWill, sessionEnded, connectedFired bool
+}
+
+// reportEnd publishes the will and calls the hooks. The caller is a handler of c.
+func (c *Conn) reportEnd(b *Batch, r endReport) {
+	e, s := b.e, r.session
+	sessionContinues := s != nil && !r.sessionEnded
 	var receipt receipt
-	if w != nil {
-		receipt = c.beginWillReceipt(b, w)
-		e.publishWill(b, s.clientID, s, w)
+	if r.will != nil {
+		receipt = c.beginWillReceipt(b, r.will)
+		e.publishWill(b, s.clientID, s, r.will)
 		if sessionContinues {
 			s.update(b, recordEdit.save)
 		}
 	}
-	if hadWill && sessionContinues {
+	if r.hadWill && sessionContinues {
 		e.homes.renewPresence(s)
 	}
-	if connectedFired {
-		c.fireDisconnected(x)
+	if r.connectedFired {
+		c.fireDisconnected(r.ending)
 	}
-	c.endRecord(b, hadWill)
-	if sessionEnded {
-		e.terminate(b, s, x.reason)
+	c.endRecord(b, r.hadWill)
+	if r.sessionEnded {
+		e.terminate(b, s, r.reason)
 	}
 	b.endReceipt(receipt)
 	b.fireHooks()
+}
+
+// reportPostponedEnd calls reportEnd for a connection whose last handler has returned. Of several callers, one gets the report.
+func (c *Conn) reportPostponedEnd() {
+	c.beginHandling()
+	defer c.endHandling()
+	e := c.l.e
+	r, ok := e.sessions.ending.takeReport(c)
+	if !ok {
+		return
+	}
+	defer e.sessions.ending.postponed.Add(-1)
+	defer c.activity.And(^reportPostponed)
+	if !e.halted.Load() { // otherwise the will belongs to the next engine on this journal
+		b := e.borrowBatch()
+		defer b.release()
+		c.reportEnd(b, r)
+	}
 }
 
 // closeTransport sends the DISCONNECT, if any, and closes the transport of a connection that has ended. It reports

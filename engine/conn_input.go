@@ -2,12 +2,12 @@ package engine
 
 // Conn.activity has these flags. The bits below them count the goroutines that are handling the connection's input, or its end.
 const (
-	inputCutOff   = 1 << (16 + iota) // a takeover has begun, so further input ends the connection
-	inputOverdue                     // the takeover has waited long enough, so the end of a wait ends the connection
-	inputInvalid                     // see Conn.TakeInvalid
-	connFinished                     // the connection has ended, and no goroutine acts for it any more
-	clientLeft                       // see Conn.markLeft
-	willCancelled                    // a normal DISCONNECT waits in the backlog
+	inputCutOff     = 1 << (16 + iota) // a takeover has begun, so further input ends the connection
+	inputInvalid                       // see Conn.TakeInvalid
+	connFinished                       // the connection has ended, and no goroutine acts for it any more
+	clientLeft                         // see Conn.markLeft
+	willCancelled                      // a normal DISCONNECT waits in the backlog
+	reportPostponed                    // the connection has ended, and its last handler has to call Conn.reportEnd
 
 	activeHandlers = inputCutOff - 1
 )

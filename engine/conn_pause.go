@@ -311,12 +311,9 @@ func (c *Conn) resume(then func(*Batch) Next) {
 
 // resumeOn is resume within the round of b.
 func (c *Conn) resumeOn(b *Batch, then func(*Batch) Next) {
-	activity := c.beginHandling()
+	c.beginHandling()
 	defer c.endHandling()
 	p := c.pause.Load()
-	if activity&inputOverdue != 0 {
-		c.end(b, c.takeover.Load().forced())
-	}
 	b.reply, b.hasRoutes = replyWait{}, false // the response must not depend on the Batch's last user
 	next := then(b)                           // it can take long, so it is a part of the wait
 	switch next {

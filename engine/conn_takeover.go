@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -47,8 +48,39 @@ type takeover struct {
 
 // endingConns holds the occupants that have left their sessions.
 type endingConns struct {
-	mu sync.Mutex // a leaf
-	of map[string]*Conn
+	mu      sync.Mutex // a leaf
+	of      map[string]*Conn
+	reports map[*Conn]endReport // those that Conn.end has postponed, and that nobody has taken
+
+	postponed atomic.Int32 // the number of postponed reports that are not complete
+}
+
+func (t *endingConns) postpone(c *Conn, r endReport) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.reports == nil {
+		t.reports = map[*Conn]endReport{}
+	}
+	t.reports[c] = r
+	t.postponed.Add(1)
+}
+
+func (t *endingConns) takeReport(c *Conn) (endReport, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r, ok := t.reports[c]
+	delete(t.reports, c)
+	return r, ok
+}
+
+// awaitReports waits until all postponed reports are complete. The error is that of ctx.
+func (t *endingConns) awaitReports(ctx context.Context) error {
+	for interval := minInputPoll; t.postponed.Load() > 0; interval = min(2*interval, maxInputPoll) {
+		if !periodic.Sleep(ctx, interval) {
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // add keeps c as the occupant of its client ID. sessions.mu is held.
@@ -86,7 +118,13 @@ func (r *sessionTable) occupant(clientID string, s *Session) *Conn {
 
 // finish frees the client ID of a connection that has ended, unless the connection has a handler again.
 func (c *Conn) finish() {
-	if c.hasHandler() || c.activity.Or(connFinished)&connFinished != 0 {
+	switch activity := c.activity.Load(); {
+	case activity&activeHandlers != 0:
+		return
+	case activity&reportPostponed != 0:
+		c.reportPostponedEnd() // it is a handler, so it calls finish again
+		return
+	case c.activity.Or(connFinished)&connFinished != 0:
 		return
 	}
 	if c.session != nil {
@@ -157,13 +195,9 @@ func (c *Conn) endAfterInput(isFed func() bool) {
 	if c.ended.Load() {
 		return
 	}
-	isForced := !isHandled && e.ctx.Err() == nil
-	if isForced {
-		c.stopInput()
-	}
 	b := e.borrowBatch()
 	defer b.release()
-	if !isForced {
+	if isHandled || e.ctx.Err() != nil {
 		c.end(b, t.how)
 		return
 	}
@@ -172,23 +206,9 @@ func (c *Conn) endAfterInput(isFed func() bool) {
 		e.log.Warn("client has reconnected: dropped the blocked input of its previous connection", "clientid", c.session.clientID,
 			"peer", c.info.Peer, "waited", blockedInputTimeout, "messages", c.unhandled.Load(), loglimit.Key, suppressed)
 	}
-	c.end(b, t.forced())
-}
-
-// stopInput keeps the waits of c from continuing with their packets. It lets a packet that is being routed finish, so that the will follows it.
-// A handler that takes longer is in a hook or a rule, and checks afterward whether c has ended.
-func (c *Conn) stopInput() {
-	c.activity.Or(inputOverdue)
-	ctx, cancel := context.WithTimeout(c.l.e.ctx, maxInputPoll)
-	defer cancel()
-	c.pollInput(ctx, func() bool { return !c.hasHandler() })
-}
-
-// forced returns the end of a connection whose input is still blocked.
-func (t *takeover) forced() ending {
 	how := t.how
 	how.detail = "its last packets were dropped, because they were still blocked after " + blockedInputTimeout.String()
-	return how
+	c.end(b, how)
 }
 
 // awaitOwnEnd gives an active socket closeGrace, and then waits until the driver has passed on what has arrived. It returns false if the

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -126,6 +127,50 @@ func TestTakeoverWaitsForInput(t *testing.T) {
 			release()
 			s.expect("t", "will", 0)
 		})
+	}
+}
+
+// A retained "online" that followed the will would say for good that the device is connected.
+func TestWillFollowsTheMessageThatIsBeingHandled(t *testing.T) {
+	for name, end := range map[string]func(*testing.T, *world){
+		"kick":  func(t *testing.T, w *world) { testkit.Must(t, w.e.Kick("p")) },
+		"end":   func(t *testing.T, w *world) { testkit.Must(t, w.e.DropSession("p")) },
+		"drain": func(t *testing.T, w *world) { w.e.DisconnectClients(t.Context(), "") },
+		"reconnection": func(_ *testing.T, w *world) {
+			w.dial(packet.V311).say(&packet.Connect{Version: packet.V311, ClientID: "p"})
+		},
+		"shutdown": func(t *testing.T, w *world) { go func() { _ = w.e.Close(t.Context()) }() },
+	} {
+		for kind, option := range map[string]func(*packet.Connect){"persistent": persistent, "clean": func(*packet.Connect) {}} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+					hook, release := blockInHook()
+					var order []string
+					w.e.AddHooks("slow", Hooks{
+						Publish: func(m *Message) (bool, packet.ReasonCode) {
+							hook()
+							order = append(order, string(m.Payload))
+							return false, packet.Success
+						},
+						ClientDisconnected: func(ClientInfo, string) { order = append(order, "left") },
+					})
+					old := w.connect(packet.V311, "p", option, func(c *packet.Connect) { c.Will = &packet.Will{Topic: "t", Payload: []byte("offline")} })
+					go old.say(pub("t", "online", 0, 0))
+					synctest.Wait()
+					end(t, w)
+					time.Sleep(blockedInputTimeout + time.Second)
+					if !old.isClosed() {
+						t.Error("the connection is still open")
+					}
+					release()
+					time.Sleep(time.Second)
+					synctest.Wait()
+					if got, want := strings.Join(order, " "), "online offline left"; got != want {
+						t.Errorf("got %s, want %s", got, want)
+					}
+				})
+			})
+		}
 	}
 }
 

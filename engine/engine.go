@@ -344,6 +344,7 @@ func (e *Engine) Close(ctx context.Context) error {
 		}
 		b.release()
 	}
+	err = cmp.Or(err, e.sessions.ending.awaitReports(ctx)) // their wills have to reach the store before it closes
 	e.forgetShared()
 	if err != nil {
 		return fmt.Errorf("close engine: wait for logins and background work: %w", err)

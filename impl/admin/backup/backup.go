@@ -26,6 +26,10 @@ type Options struct {
 	Guest func(home string) *engine.Engine
 	// Refresh applies the metadata after it has been replaced. The notes say what it had to adapt to this node.
 	Refresh func(context.Context) (notes []string, err error)
+	// UpgradeSettings returns the settings in effect that an upgrade has stored in the data directory.
+	UpgradeSettings func() map[string]string
+	// RestoreUpgradeSettings persists and applies such settings, except for the keys that are set. The notes name those that it has added.
+	RestoreUpgradeSettings func(context.Context, map[string]string) (notes []string, err error)
 	// ACLFile returns the path and the text of the ACL file in effect. The path is "" if other rules apply.
 	ACLFile func() (path string, text []byte)
 	// ReloadACLFile reads the ACL file after a restore has written it.

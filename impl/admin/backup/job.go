@@ -67,9 +67,10 @@ type request struct {
 	Mark     bool          `json:",omitempty"` // of stepInstall: the coordinator will remove the mark of an incomplete restore; 0.11.0 needs it
 	Partial  bool          `json:",omitempty"` // of stepSnapshot: leave out what cannot be read
 
-	Files   []File            `json:",omitempty"` // of stepRefresh
-	Bridges map[string]string `json:",omitempty"` // of stepBridges: those of all nodes, as in reply
-	Resume  bool              `json:",omitempty"` // of stepBridges: RestoreOptions.ResumeBridges
+	Files    []File            `json:",omitempty"` // of stepRefresh
+	Settings map[string]string `json:",omitempty"` // of stepRefresh; see Options.UpgradeSettings
+	Bridges  map[string]string `json:",omitempty"` // of stepBridges: those of all nodes, as in reply
+	Resume   bool              `json:",omitempty"` // of stepBridges: RestoreOptions.ResumeBridges
 }
 
 type reply struct {
@@ -79,9 +80,10 @@ type reply struct {
 	Counts  engine.BackupCounts `json:",omitzero"`
 	Room    room                `json:",omitzero"`
 
-	Files   []File            `json:",omitempty"` // of stepFiles
-	Bridges map[string]string `json:",omitempty"` // of stepRefresh: the value of client_id, or "", by the bridge's name
-	Notes   []string          `json:",omitempty"` // see Summary.Notes
+	Files    []File            `json:",omitempty"` // of stepFiles
+	Settings map[string]string `json:",omitempty"` // of stepFiles; see Options.UpgradeSettings
+	Bridges  map[string]string `json:",omitempty"` // of stepRefresh: the value of client_id, or "", by the bridge's name
+	Notes    []string          `json:",omitempty"` // see Summary.Notes
 }
 
 const (
@@ -275,7 +277,7 @@ func (j *job) run(ctx context.Context, r *request) (out reply, err error) {
 		j.s.syncBridges(ctx) // they disconnect
 	case stepFiles:
 		out.Files, err = j.s.listFiles()
-		out.Notes = j.s.noteLostFiles()
+		out.Settings, out.Notes = j.s.o.UpgradeSettings(), j.s.noteLostFiles()
 	case stepBridges:
 		out.Notes, err = j.inheritBridges(ctx, r.Bridges, r.Resume)
 	case stepMetadata:
@@ -287,7 +289,7 @@ func (j *job) run(ctx context.Context, r *request) (out reply, err error) {
 		}
 		err = install(bytes.NewReader(j.metadata.Bytes())) // stepBridges reads it again
 	case stepRefresh:
-		return j.refresh(ctx, r.Files)
+		return j.refresh(ctx, r.Files, r.Settings)
 	case stepStamp:
 		out.Stamp = j.e.NextStamp()
 	default:
@@ -410,7 +412,7 @@ func (j *job) read() ([]byte, error) {
 
 // refresh applies the restored metadata and files. If that fails, the data is restored all the same, but the node does not accept
 // clients, because it may be less strict than the restored settings.
-func (j *job) refresh(ctx context.Context, files []File) (out reply, err error) {
+func (j *job) refresh(ctx context.Context, files []File, settings map[string]string) (out reply, err error) {
 	j.changed = true
 	for !j.s.o.Cluster.Store.Sync(ctx) {
 		if !periodic.Sleep(ctx, retryInterval) {
@@ -418,14 +420,15 @@ func (j *job) refresh(ctx context.Context, files []File) (out reply, err error) 
 		}
 	}
 	installErr := j.s.installFiles(ctx, files)
+	added, settingsErr := j.s.o.RestoreUpgradeSettings(ctx, settings)
 	adapted, applyErr := j.s.o.Refresh(ctx)
-	j.unfit = errors.Join(installErr, applyErr)
+	j.unfit = errors.Join(installErr, settingsErr, applyErr)
 	if j.unfit != nil {
 		out.Problem = j.unfit.Error()
 	}
 	out.Bridges = j.s.syncBridges(ctx)
 	out.Notes, err = j.s.compareFiles(files)
-	out.Notes = slices.Concat(out.Notes, adapted, j.s.noteMissingZones())
+	out.Notes = slices.Concat(out.Notes, added, adapted, j.s.noteMissingZones())
 	return out, err
 }
 

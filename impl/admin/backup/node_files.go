@@ -206,9 +206,10 @@ func (s *Service) compareFiles(files []File) (notes []string, err error) {
 
 // nodeFiles are the files of one node of a backup.
 type nodeFiles struct {
-	Node  string   `json:"node"`
-	Files []File   `json:"files"`
-	Notes []string `json:"notes,omitempty"` // about the files that the node had lost
+	Node     string            `json:"node"`
+	Files    []File            `json:"files"`
+	Settings map[string]string `json:"settings,omitempty"` // see Options.UpgradeSettings
+	Notes    []string          `json:"notes,omitempty"`    // about the files that the node had lost
 }
 
 // collectFiles returns the files of the nodes, beginning with this node.
@@ -225,18 +226,18 @@ func (c *coordinator) collectFiles(ctx context.Context) (all []nodeFiles, err er
 		if h.node == c.s.o.Cluster.NodeName() {
 			at = 0
 		}
-		all = slices.Insert(all, at, nodeFiles{h.node, r.Files, r.Notes})
+		all = slices.Insert(all, at, nodeFiles{h.node, r.Files, r.Settings, r.Notes})
 	}
 	return all, nil
 }
 
 // filesFor returns the files of the backup's node with the given name, or else of the node that made the backup. The settings of
 // single nodes are assigned in the same way.
-func (s Summary) filesFor(node string) []File {
+func (s Summary) filesFor(node string) nodeFiles {
 	if len(s.files) == 0 {
-		return nil
+		return nodeFiles{}
 	}
-	return s.files[max(0, slices.IndexFunc(s.files, func(n nodeFiles) bool { return n.Node == node }))].Files
+	return s.files[max(0, slices.IndexFunc(s.files, func(n nodeFiles) bool { return n.Node == node }))]
 }
 
 // listPaths returns the sorted paths of the files that the backup includes, or of those that it only lists.

@@ -201,7 +201,8 @@ func (r *restore) refresh(ctx context.Context, leader home) error {
 		r.sum.Notes = append(r.sum.Notes, "the backup is from an earlier release and has no files; check that each node has its ACL file and Lua scripts")
 	}
 	for _, h := range c.homes {
-		out, err := c.call(ctx, h, request{Step: stepRefresh, Wait: maxStepWait, Files: r.sum.filesFor(h.node)}, callTimeout)
+		own := r.sum.filesFor(h.node)
+		out, err := c.call(ctx, h, request{Step: stepRefresh, Wait: maxStepWait, Files: own.Files, Settings: own.Settings}, callTimeout)
 		if err != nil {
 			return err
 		}

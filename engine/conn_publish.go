@@ -127,12 +127,27 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 		if await := h.turnFor(&b.msg); await != nil {
 			return c.offloadHooks(b, p, h.publish, first, await)
 		}
-		var next Next
-		if en, next = c.runPublishHooks(b, p, en, h.publish, first); en == nil {
-			return next
-		}
+		return c.hookAndRoute(b, p, en, h, first)
 	}
 	if h.validates {
+		return c.screenAndRoute(b, p, en)
+	}
+	return c.route(b, p, en)
+}
+
+// hookAndRoute passes b.msg to the Publish hooks of h from index first, and then routes it. A script can be slow and one read can have
+// thousands of messages, so the hooks count against the time of an event loop's round.
+func (c *Conn) hookAndRoute(b *Batch, p *packet.Publish, en *topicEntry, h *hookSet, first int) Next {
+	if b.role == eventLoop && !b.hasBudget() {
+		return c.postponeRouting(b, p, inNextRound, func(c *Conn, b *Batch, p *packet.Publish, en *topicEntry) Next {
+			return c.hookAndRoute(b, p, en, h, first)
+		})
+	}
+	en, next := c.runPublishHooks(b, p, en, h.publish, first)
+	switch {
+	case en == nil:
+		return next
+	case h.validates:
 		return c.screenAndRoute(b, p, en)
 	}
 	return c.route(b, p, en)
@@ -183,6 +198,7 @@ func (c *Conn) runPublishHooks(b *Batch, p *packet.Publish, en *topicEntry, hook
 	m := &b.msg
 	m.Inside = c.l.outbox != nil
 	handled, code, n := b.e.callHooksFor(c.qos2Packet(p), hooks[first:], m)
+	b.chargeDeriver(m)
 	switch {
 	case code.Failed():
 		if code == packet.NotAuthorized && c.aclLookupPending(b) {

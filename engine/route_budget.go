@@ -29,7 +29,7 @@ const (
 	// laneBudget is larger, because it has to combine several broadcasts in each write to a subscriber.
 	laneBudget = 8 * roundBudget
 
-	// deriverTime is the length of a round after which validations and rules wait for the next one.
+	// deriverTime is the length of a round after which Publish hooks, validations and rules wait for the next one.
 	deriverTime = 10 * time.Millisecond
 	// deriverStride is their input between two readings of the clock, in bytes. A message counts with an eighth of it more.
 	deriverStride = 2 << 10
@@ -121,7 +121,7 @@ func (b *Batch) charge(k *fanout, en *topicEntry, receivers int) {
 	}
 }
 
-// chargeDeriver counts a message that the Deriver or Validator has just seen. Each of their calls is short, but a round can have thousands,
+// chargeDeriver counts a message that the Publish hooks, the Deriver or the Validator have just seen. Each of their calls is short, but a round can have thousands,
 // and only the clock knows what they cost.
 func (b *Batch) chargeDeriver(m *Message) {
 	if b.derived += len(m.Payload) + deriverStride/8; b.derived < deriverStride {

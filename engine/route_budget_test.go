@@ -186,6 +186,7 @@ func TestHookMayRetainOnItsOwnTopic(t *testing.T) {
 // busyDeriver takes a millisecond for each message, either in its validation or in its rule.
 type busyDeriver struct {
 	w           *world
+	isHook      bool
 	isValidator bool
 	invalid     *InvalidPayload
 	calls       int
@@ -220,11 +221,18 @@ func (d *busyDeriver) Validate(m *Message, _ bool) (*InvalidPayload, bool) {
 
 func TestRoundHasBudgetOfTimeForRules(t *testing.T) {
 	const publishers, messages = 100, 20
-	for name, d := range map[string]*busyDeriver{"rule": {}, "valid": {isValidator: true}, "invalid": {isValidator: true, invalid: &InvalidPayload{}}} {
+	for name, d := range map[string]*busyDeriver{"rule": {}, "hook": {isHook: true}, "valid": {isValidator: true}, "invalid": {isValidator: true, invalid: &InvalidPayload{}}} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			d.w = w
-			w.e.SetDeriver(d)
+			if d.isHook {
+				w.e.AddHooks("script", Hooks{Publish: func(m *Message) (bool, packet.ReasonCode) {
+					d.work(m.Topic == "checked")
+					return false, packet.Success
+				}})
+			} else {
+				w.e.SetDeriver(d)
+			}
 			l, bystander := w.newLoop(), w.connect(packet.V311, "bystander")
 			var all []*client
 			var burst []packet.Packet
@@ -238,9 +246,15 @@ func TestRoundHasBudgetOfTimeForRules(t *testing.T) {
 				l.feed(p, burst...)
 			}
 			for more, before := true, 0; more; before = d.calls {
-				l.feed(bystander, pub("other", "", 1, 1))
-				more = l.FlushRound()
-				bystander.fetch(packet.TypePuback)
+				if d.isHook { // a hook sees every message, so each publisher waits for its turn
+					l.feed(bystander, &packet.Unsubscribe{PacketID: 1, Filters: []string{"other"}})
+					more = l.FlushRound()
+					want[*packet.Unsuback](bystander)
+				} else {
+					l.feed(bystander, pub("other", "", 1, 1))
+					more = l.FlushRound()
+					bystander.fetch(packet.TypePuback)
+				}
 				if n := d.calls - before; n > 40 {
 					t.Fatalf("a round has taken %d ms", n)
 				}

@@ -112,8 +112,9 @@ func TestUpgradeAsksAboutClientsWithoutRows(t *testing.T) {
 	const sql = "plugins.loaded=auth_mysql auth.mysql.server=127.0.0.1:1 auth.mysql.auth_query=q,%u auth.mysql.acl_query="
 	for name, c := range map[string]struct {
 		rules, settings string
-		asks            bool
+		asks, warns     bool
 	}{
+		"a stated auto":               {settings: sql + "q auth.mysql.acl_nomatch=auto", warns: true},
 		"a query":                     {settings: sql + "q", asks: true},
 		"a query beside deny rules":   {rules: `{deny, all, pubsub, ["secret"]}.`, settings: sql + "q", asks: true},
 		"no query":                    {settings: sql},
@@ -126,7 +127,10 @@ func TestUpgradeAsksAboutClientsWithoutRows(t *testing.T) {
 			u := prepareUpgrade(t, c.rules, "", c.settings)
 			testkit.WriteFile(t, filepath.Join(u.dir, "access-stamp"), []byte("94406bf95e2f9c92/auto/internal/17 0\n")) // of 0.11.0
 			testkit.WriteFile(t, filepath.Join(u.dir, "format"), []byte("3\n"))
-			_, err := u.check()
+			log, err := u.check()
+			if strings.Contains(fmt.Sprint(log), "set auth.mysql.acl_nomatch = per_client") != c.warns {
+				t.Errorf("the check says %v, want the warning: %t", log, c.warns)
+			}
 			if strings.Contains(fmt.Sprint(err), choice) != c.asks {
 				t.Errorf("the check says %v, want the choice: %t", err, c.asks)
 			}

@@ -45,20 +45,20 @@ func (a Access) Check() (err error) {
 	return err
 }
 
-// ifDefaultsWereOpen limits a check to the directories of releases with open defaults.
-func ifDefaultsWereOpen(check func(Access) error) func(Access) error {
-	return func(a Access) error {
+// ifDefaultsWereOpen limits a step to the directories of releases with open defaults.
+func ifDefaultsWereOpen[R any](step func(Access) R) func(Access) R {
+	return func(a Access) (result R) {
 		if !a.hadOpenDefaults() {
-			return nil
+			return result
 		}
-		return check(a)
+		return step(a)
 	}
 }
 
 // Advice lists the clients that the node may refuse from now on, each with the setting that admits them.
 func (a Access) Advice() (all []string) {
 	for _, s := range steps {
-		if s.advise != nil && a.hadOpenDefaults() {
+		if s.advise != nil {
 			all = append(all, s.advise(a)...)
 		}
 	}
@@ -85,19 +85,41 @@ func checkUnmatchedTopics(a Access) error {
 	return nil
 }
 
-// checkClientsWithoutRows concerns 0.11.0 and earlier releases, which allowed such a client every topic that no rule denied.
-func checkClientsWithoutRows(a Access) (err error) {
+// findNewlyConfining returns the plugins under which a client without rows loses its topics, each with its key acl_nomatch. Release 0.11.0
+// and earlier ones allowed such a client every topic that no rule denied.
+func (a Access) findNewlyConfining() (plugins, keys []string) {
 	wasOpen := a.Config.IsAuto(config.NoMatchKey) && !a.Rules.HasAllowRule() && !a.Rules.DecidesEverything()
 	if !a.isUpgrade() || !wasOpen || a.Config.IsTiebreaker() {
-		return nil
+		return nil, nil
 	}
 	for _, plugin := range a.Plugins {
-		prefix := strings.Replace(plugin, "_", ".", 1)
-		if key := prefix + ".acl_nomatch"; a.Config.ConfinesClientsWithoutRows(prefix) && !a.isStated(key) {
+		if prefix := strings.Replace(plugin, "_", ".", 1); a.Config.ConfinesClientsWithoutRows(prefix) {
+			plugins, keys = append(plugins, plugin), append(keys, prefix+".acl_nomatch")
+		}
+	}
+	return plugins, keys
+}
+
+// adviseOnClientsWithoutRows concerns a stated auto. It may be the operator's choice, or a line that has meant per_client until now.
+func adviseOnClientsWithoutRows(a Access) (all []string) {
+	plugins, keys := a.findNewlyConfining()
+	for i, key := range keys {
+		if a.isStated(key) {
+			all = append(all, fmt.Sprintf("with %s = auto, a client that has no access rules in the backend of %s may no longer use every topic: "+
+				"to keep the earlier behavior, set %[1]s = per_client", key, plugins[i]))
+		}
+	}
+	return all
+}
+
+func checkClientsWithoutRows(a Access) (err error) {
+	plugins, keys := a.findNewlyConfining()
+	for i, key := range keys {
+		if !a.isStated(key) {
 			earlier := strings.Replace(a.Config.String(key), "auto", "per_client", 1) // the defaults of the plugins differ
 			err = errors.Join(err, fmt.Errorf("a client that has no access rules in the backend of %s may no longer use every topic, and MQTT 3 cannot "+
 				"tell it that a message was denied. If each client has rules or is a superuser, start the node once with --set %[2]s=auto; "+
-				"to keep the earlier behavior, add %[2]s = %[3]s to the configuration", plugin, key, earlier))
+				"to keep the earlier behavior, add %[2]s = %[3]s to the configuration", plugins[i], key, earlier))
 		}
 	}
 	return err

@@ -41,9 +41,10 @@ var steps = []struct {
 	{name: "keep refusing clients without a username", keep: keepRefusingWithoutUsername},
 	{name: "keep ignoring the names of servers", keep: keepIgnoringHostNames},
 	{name: "keep accepting any audience", keep: keepAcceptingAudiences},
-	{name: "advise on anonymous clients", advise: adviseOnAnonymousClients},
-	{name: "advise on sessions", advise: adviseOnSessions},
-	{name: "advise on login servers", advise: adviseOnLoginServers},
+	{name: "advise on anonymous clients", advise: ifDefaultsWereOpen(adviseOnAnonymousClients)},
+	{name: "advise on sessions", advise: ifDefaultsWereOpen(adviseOnSessions)},
+	{name: "advise on login servers", advise: ifDefaultsWereOpen(adviseOnLoginServers)},
+	{name: "advise on clients without rows", advise: adviseOnClientsWithoutRows},
 }
 
 // SettingsFile, in the data directory, has the settings that the steps have stored. They apply unless the operator sets their keys.

@@ -102,9 +102,7 @@ RACED_CORE = ./engine ./engine/transport ./engine/store ./raftstore ./cluster/..
 RACED_REST = ./engine/inproc ./engine/topic \
 	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
-UNRACED = TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors|$(HUGE)
-# These hold 100 MB of messages, for which the detector needs many gigabytes.
-HUGE = ImportedSessionQueuesOnDisk|LongHandoverKeepsTheOrderWithoutDuplicates|LatePredecessorLosesNothing|ImportPrecedesAQueueOnDisk
+UNRACED = TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors
 race race-all race-compile repeat-race: export CGO_ENABLED = 1
 # Above the threshold, the detector maps new shadow memory for each allocation, and then faults on each of its pages.
 race race-all repeat-race: export GORACE = atexit_sleep_ms=0 clear_shadow_mmap_threshold=67108864

@@ -1,23 +1,14 @@
 package testkit
 
 import (
-	"runtime"
 	"testing"
 	"testing/synctest"
 )
 
-// Bubble is [synctest.Test], limited to one CPU when the race detector is on. A test that calls it must not be parallel. [Watch] applies to it.
-//
-// The runtime has one race context for all timers of a bubble, and fires a timer that is already due in the goroutine
-// that asks for it. Two CPUs that do so at once corrupt the context, and the process ends with "ThreadSanitizer: CHECK
-// failed" (go.dev/issue/78156). Races are still found on one CPU, because the detector looks at what orders two
-// accesses, not at whether they overlap.
+// Bubble is [synctest.Test], but it reports a skipped test as such, and [Watch] applies to it.
 func Bubble(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	defer dog.start(t.Name(), false, testTimeout())()
-	if Race {
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	}
 	skipped := false
 	synctest.Test(t, func(t *testing.T) {
 		defer func() { skipped = t.Skipped() }()

@@ -9,7 +9,7 @@ import (
 
 // A source can deny everything by mistake, as a table that is being refilled or a proxy that answers 404 does. The subscriptions are
 // suspended at once, but dropping their queued messages cannot be undone. A persistent session therefore keeps those messages, and gets
-// no deliveries, until the source allows them again or still denies them after confirmationDelay.
+// no deliveries, until the source allows them again, or has denied them for confirmationDelay without a failure in between.
 
 const (
 	confirmationDelay = 15 * time.Second
@@ -25,6 +25,21 @@ func (s *Session) confirmationTime() int64 {
 	return 0
 }
 
+// mayAwaitConfirmation reports whether s is a session whose denials a source has to confirm.
+func (s *Session) mayAwaitConfirmation() bool {
+	return s.isPersistent() && s.e.hasSources() && !s.e.followsOriginal()
+}
+
+// beginConfirmation sets p.confirmAt for a connected client. The instant is not persisted, so a login soon after a start assumes that
+// the suspensions are as young as they can be.
+func (p *plan) beginConfirmation() {
+	s := p.s
+	afterStart := s.e.started + int64(confirmationDelay)
+	if p.confirmAt = s.confirmationTime(); p.confirmAt == 0 && p.why.has(byNewLogin) && p.now < afterStart && s.mayAwaitConfirmation() {
+		p.confirmAt = afterStart
+	}
+}
+
 // oldestConfirmingAnswer returns the instant before which answers about the suspended subscriptions count as expired, or 0.
 func (p *plan) oldestConfirmingAnswer() int64 {
 	if p.now < p.confirmAt {
@@ -33,10 +48,15 @@ func (p *plan) oldestConfirmingAnswer() int64 {
 	return p.confirmAt
 }
 
-// isUnconfirmed reports whether f, the denial of a suspended subscription, may still turn out to be a mistake of a source.
-func (p *plan) isUnconfirmed(f finding) bool {
-	isConfirmed := p.now >= p.confirmAt && f.isFinal() && !f.failed
-	return p.confirmAt != 0 && f.usesSource && !isConfirmed
+// reviewDenial notes whether f, the denial of the suspended subscription u, may still turn out to be a mistake of a source.
+func (p *plan) reviewDenial(u *subReview, f finding) {
+	if p.confirmAt == 0 || !f.usesSource {
+		return
+	}
+	if f.failed {
+		p.confirmAt = p.now + int64(confirmationDelay)
+	}
+	u.isUnconfirmed = p.now < p.confirmAt || !f.isFinal()
 }
 
 // awaitsConfirmation reports whether the session may have undelivered messages that it would lose through an unconfirmed denial. kept
@@ -74,10 +94,14 @@ func containsSlot(slots iter.Seq[*slot], matches func(*slot) bool) bool {
 func (p *plan) updateConfirmation(hasSuspended bool) {
 	s := p.s
 	isOrdered := p.why.has(byRules|byClearedCache) && !p.why.has(byNewLogin) // by an operator
+	var at int64
 	switch {
-	case hasSuspended && !isOrdered && s.isPersistent() && s.e.hasSources() && !s.e.followsOriginal() && s.mayHaveUngranted():
-		s.ensureAccess().confirmAt.Store(p.now + int64(confirmationDelay))
-	case p.confirmAt != 0 && (hasSuspended || !p.holds):
-		s.ensureAccess().confirmAt.Store(0)
+	case hasSuspended && !isOrdered && s.mayAwaitConfirmation() && s.mayHaveUngranted():
+		at = p.now + int64(confirmationDelay)
+	case !hasSuspended && p.holds:
+		at = p.confirmAt
+	}
+	if at != s.confirmationTime() {
+		s.ensureAccess().confirmAt.Store(at)
 	}
 }

@@ -67,7 +67,7 @@ type subReview struct {
 	*sub
 	from, to            standing
 	assigned, isAllowed bool // as in sub
-	isUnconfirmed       bool // see plan.isUnconfirmed
+	isUnconfirmed       bool // see plan.reviewDenial
 	toParts             Parts
 }
 
@@ -110,7 +110,7 @@ func (x *subject) plan(why causes, k *check) *plan {
 		p.subs = append(p.subs, subReview{sub: u, from: u.standing(), to: u.standing(), toParts: u.parts(), assigned: u.assigned, isAllowed: u.wasAllowed})
 	}
 	if p.mayHaveUngranted = s.mayHaveUngranted(); x.conn != nil {
-		p.confirmAt = s.confirmationTime()
+		p.beginConfirmation()
 	}
 	s.subMu.Unlock()
 
@@ -161,7 +161,7 @@ func (p *plan) reviewSuspended(u *subReview, f finding) {
 	default:
 		// No delivery will ever start a refresh for it, so a source that may allow it is polled.
 		p.follow(f)
-		u.isUnconfirmed = p.isUnconfirmed(f)
+		p.reviewDenial(u, f)
 		p.resumes = p.resumes || !isOffline && f.question != nil
 		p.polls = p.polls || f.usesSource && !p.s.e.followsOriginal()
 	}

@@ -266,10 +266,29 @@ func TestBackendHasToConfirmADenialBeforeAQueueIsDropped(t *testing.T) {
 			backend.Store(filled)
 			x.elapse(3 * time.Second)
 		}},
+		"wrong around an outage": {want: "[news flat/7/door]", meanwhile: func(x *resumeScene, backend *changingBackend) {
+			backend.down.Store(true)
+			x.elapse(time.Minute)
+			backend.down.Store(false)
+			x.elapse(5 * time.Second)
+			backend.Store(filled)
+			x.elapse(3 * time.Second)
+		}},
+		"corrected after a crash": {want: "[news flat/7/door]", meanwhile: func(x *resumeScene, backend *changingBackend) {
+			x.quiesce()
+			x.restart(x.home)
+			x.login("7")
+			x.elapse(5 * time.Second)
+			backend.Store(filled)
+			x.elapse(3 * time.Second)
+		}},
 		"confirmed": {want: "[flat/7/door]", meanwhile: func(x *resumeScene, _ *changingBackend) {
 			x.elapse(14 * time.Second)
 			if x.phone.work(); len(x.phone.got) > 0 {
 				x.t.Errorf("got %q during the wait", x.phone.got)
+			}
+			if s, _ := x.nodes[x.home].e.Session("phone"); !s.AwaitsAccess {
+				x.t.Error("the session does not report the wait")
 			}
 			x.elapse(4 * time.Second)
 		}},

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -75,5 +76,10 @@ func (f *Fleet) Connect(id string, list ...packet.Packet) (feed func([]byte)) {
 // AwaitsConfirmation reports whether a source still has to confirm a denial for a connected client.
 func AwaitsConfirmation(e *Engine, clientID string) bool {
 	c := e.connOf(clientID)
-	return c != nil && c.session.confirmationTime() != 0
+	if c == nil || c.session.confirmationTime() == 0 {
+		return false
+	}
+	c.session.subMu.Lock()
+	defer c.session.subMu.Unlock()
+	return slices.ContainsFunc(c.session.subs.all(), (*sub).isSuspended)
 }

@@ -27,6 +27,8 @@ type SessionInfo struct {
 	Expiry      uint32 // session expiry interval in seconds; 0xFFFFFFFF means never
 	CreatedAt   time.Time
 	Zone        string
+	// AwaitsAccess says that the connected client gets no messages until a source of access rules has answered, or has confirmed a denial.
+	AwaitsAccess bool
 
 	Subscriptions    int
 	MaxSubscriptions int // 0 means no limit

@@ -72,6 +72,7 @@ func (s *Session) describe() SessionInfo {
 	c := st.conn
 	info.Delivered = st.deliveredEarlier
 	info.Connected = c != nil
+	info.AwaitsAccess = c != nil && s.permissions.Load().IsWaiting()
 	if c != nil {
 		c.mu.Lock()
 		info.Delivered += c.sent.delivered

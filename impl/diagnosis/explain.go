@@ -758,6 +758,11 @@ func (m *Monitor) explainDelivery(w *messagePath, s engine.SessionInfo) {
 			say(api.StepStageSession, api.StepOutcomePasses, "the client is offline, so the message is queued behind %d others%s", r.Waiting, m.queueDetails(id))
 			return
 		}
+		if s.AwaitsAccess {
+			say(api.StepStageQueue, api.StepOutcomePasses, "the message is queued behind %d others%s: deliveries wait until a backend has provided the client's access rules, or has confirmed a denial", r.Waiting, m.queueDetails(id)).Advice =
+				sprintfPtr("a confirmation takes 15 seconds; if the wait lasts longer, check the backend with lacewing ctl alerts")
+			return
+		}
 		say(api.StepStageQueue, api.StepOutcomePasses, "the message is queued behind %d others%s: the client has %d unacknowledged messages, and the limit is %d", r.Waiting, m.queueDetails(id), s.Inflight, s.MaxInflight).Advice =
 			sprintfPtr("if the queue does not shrink, check why the client acknowledges messages too slowly")
 	case engine.FateReplaces:

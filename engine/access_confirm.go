@@ -76,7 +76,9 @@ func (p *plan) awaitsConfirmation(kept *screen) (awaits bool) {
 		return d.Msg != nil && d.Flags&queue.Open == 0 && gone.covers(d.Msg.Topic) && !kept.covers(d.Msg.Topic)
 	}
 	p.s.view(func(v sessionView) {
-		awaits = v.status().paged > 0 || containsSlot(v.window, isAtRisk) || containsSlot(v.queued, isAtRisk)
+		st := v.status()
+		hasUnseen := st.paged > 0 || st.moving != nil
+		awaits = hasUnseen || containsSlot(v.window, isAtRisk) || containsSlot(v.queued, isAtRisk)
 	})
 	return awaits
 }

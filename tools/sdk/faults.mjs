@@ -6,8 +6,7 @@ import { createServer as createTLSServer } from 'node:tls';
 
 const json = { 'Content-Type': 'application/json', 'Retry-After': '0' };
 const html = { 'Content-Type': 'text/html', 'Retry-After': '0' };
-// Node.js 20 does not notice a chunked body that ends early on a connection that was to be closed anyway.
-const file = { 'Content-Type': 'application/octet-stream', Connection: 'keep-alive' };
+const file = { 'Content-Type': 'application/octet-stream' };
 
 // feed returns a step that responds with one message of a stream, skip offsets after the requested one.
 const feed = (skip, fields = () => ({})) => (response) => {

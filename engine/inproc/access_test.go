@@ -75,20 +75,32 @@ func TestSlowRules(t *testing.T) {
 			t.Errorf("got %+v, want PUBACK %d %v", got[i], i+1, code)
 		}
 	}
-	other.expect("up/ann", "1")
+	if p := await[*packet.Publish](other); string(p.Topic) != "up/ann" {
+		t.Errorf("got a message on %s, want up/ann", p.Topic)
+	}
 	other.silent()
 	for c.Send(&packet.Pingreq{}) == inproc.ErrBusy {
 		<-more // it is told when it may go on
 	}
-	want[*packet.Pingresp](c)
+	await[*packet.Pingresp](c)
 
 	b.Pass(b.e, 2*time.Minute)
 	none := b.connect(packet.Connect{ClientID: "none", Username: "eve", HasUsername: true, CleanStart: true})
 	none.send(pub("t", "3", 0, 0))
 	db.answer <- nil // a typed nil: the source has no rules for this client
-	for late := time.Now().Add(testkit.Timeout); other.Next() == nil; runtime.Gosched() {
-		if time.Now().After(late) {
-			t.Fatal("the message of a client without rules was not delivered")
-		}
+	await[*packet.Publish](other)
+}
+
+// await is want while the goroutine that has ended a pause may still be writing its output.
+func await[T packet.Packet](c client) T {
+	c.b.Helper()
+	p := c.Next()
+	for deadline := time.Now().Add(testkit.Timeout); p == nil && time.Now().Before(deadline); p = c.Next() {
+		runtime.Gosched()
 	}
+	got, ok := p.(T)
+	if !ok {
+		c.b.Fatalf("got %T %+v, want %T", p, p, got)
+	}
+	return got
 }

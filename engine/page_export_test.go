@@ -40,6 +40,23 @@ func isCommitAwaited() (awaited bool) {
 	return awaited
 }
 
+// DelayPaging keeps a round of paging out from beginning while f runs.
+func DelayPaging(e *Engine, f func()) {
+	t := &e.pager.pagingOut
+	t.mu.Lock()
+	wasPausing := t.pausing
+	t.pausing = true
+	t.mu.Unlock()
+	f()
+	t.mu.Lock()
+	t.pausing = wasPausing
+	isWanted := t.again
+	t.mu.Unlock()
+	if isWanted {
+		t.start()
+	}
+}
+
 // StopPager ends the background work of an engine that a test has abandoned.
 func StopPager(e *Engine) {
 	e.cancel()

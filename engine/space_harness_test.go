@@ -205,10 +205,14 @@ func (c *spaceScene) send(node int, m engine.Message, text string, size int) boo
 // flood publishes the given bytes in messages of 2 KB, and returns the texts of those that were accepted.
 func (c *spaceScene) flood(node int, topic string, bytes int) (accepted []string) {
 	for i := range bytes / 2000 {
-		if text := fmt.Sprint(topic, ":", i); c.send(node, engine.Message{Topic: topic}, text, 2000) {
-			accepted = append(accepted, text)
-		}
-		synctest.Wait() // a message that arrives during a round of paging may be written once for each of its queues
+		// A round of paging that overlaps with a message may write it once for each of its queues. That includes the round
+		// that the message itself starts when it reaches its first queue.
+		engine.DelayPaging(c.nodes[node].e, func() {
+			if text := fmt.Sprint(topic, ":", i); c.send(node, engine.Message{Topic: topic}, text, 2000) {
+				accepted = append(accepted, text)
+			}
+		})
+		synctest.Wait()
 		if i%16 == 15 {
 			c.step()
 		}

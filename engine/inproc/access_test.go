@@ -75,8 +75,8 @@ func TestSlowRules(t *testing.T) {
 			t.Errorf("got %+v, want PUBACK %d %v", got[i], i+1, code)
 		}
 	}
-	if p := await[*packet.Publish](other); string(p.Topic) != "up/ann" {
-		t.Errorf("got a message on %s, want up/ann", p.Topic)
+	if p := await[*packet.Publish](other); string(p.Topic) != "up/ann" || string(p.Payload) != "1" {
+		t.Fatalf("got %q on %s, want 1 on up/ann", p.Payload, p.Topic)
 	}
 	other.silent()
 	for c.Send(&packet.Pingreq{}) == inproc.ErrBusy {

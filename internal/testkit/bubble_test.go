@@ -1,6 +1,17 @@
 package testkit
 
-import "testing"
+import (
+	"runtime"
+	"testing"
+)
+
+func TestBubbleRestoresTheNumberOfCPUs(t *testing.T) {
+	before := runtime.GOMAXPROCS(0)
+	Bubble(t, func(*testing.T) {})
+	if got := runtime.GOMAXPROCS(0); got != before {
+		t.Errorf("%d processors afterwards, want %d", got, before)
+	}
+}
 
 func TestSkipInBubbleIsReported(t *testing.T) {
 	var subtest *testing.T

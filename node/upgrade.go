@@ -36,7 +36,7 @@ func (n *Node) convertMetadata(ctx context.Context) error {
 // node reports those itself and serves no client with them.
 func (n *Node) accessOf(base *config.Config) upgrade.Access {
 	runtime, view := n.runtimeOf(base), n.meta.View()
-	a := upgrade.Access{Directory: directoryOf(base)}
+	a := upgrade.Access{Directory: directoryOf(base), Stored: view}
 	a.Config, _ = n.layered(base, runtime.Overrides)
 	a.Plugins = slices.DeleteFunc(n.authPlugins(), func(name string) bool { return !slices.Contains(runtime.Running, name) })
 	if latest, inUse := view.AccessRules(); inUse {

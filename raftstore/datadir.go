@@ -27,8 +27,9 @@ import (
 //	seal.key    the key that encrypts stored secrets, the same on all nodes of a cluster
 //	raft/       log, votes and snapshots
 //
-// Formats 1 to 3 have the same layout. The number rises so that earlier releases, which would misread the content, refuse the directory.
-const dirFormat = 4
+// All formats have the same layout. The number rises so that earlier releases, which would misread the content, refuse the directory,
+// and so that an upgrade can tell which release has served it. Release 0.12.0 writes 4.
+const dirFormat = 5
 
 // initialFormat is the format of a directory until [Store.UpgradeFormat] raises it. Every release opens it.
 const initialFormat = 1

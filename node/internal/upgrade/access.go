@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // Release 0.10.0 and earlier ones had open defaults. No step stores those, because that would keep their leaks. A refused connection loses
@@ -22,6 +23,8 @@ type Access struct {
 	Rules        *acl.Rules // the operator's common rules; nil for the built-in ones
 	HasAllowList bool       // the list of some user has an allow rule
 	Plugins      []string   // the authentication plugins that run
+	// Stored is the node's metadata. In a check of the configuration, it has only the tables of a [raftstore.Excerpt].
+	Stored raftstore.View
 }
 
 // hadOpenDefaults reports whether there is evidence that such a release was the last to serve the directory, and whether the node has
@@ -34,7 +37,7 @@ func (a Access) hadOpenDefaults() bool {
 	return isOfOpenRelease && !a.Config.HasOriginalDefaults() && !a.Config.IsTiebreaker()
 }
 
-// Check returns an error if the node would drop messages that it has delivered until now, and its operator has not chosen that.
+// Check returns an error if the upgrade could open the node, lock out its clients or lose their messages, and its operator has not chosen that.
 // It names all choices at once, so that one further start is enough.
 func (a Access) Check() (err error) {
 	for _, s := range steps {
@@ -49,6 +52,16 @@ func (a Access) Check() (err error) {
 func ifDefaultsWereOpen[R any](step func(Access) R) func(Access) R {
 	return func(a Access) (result R) {
 		if !a.hadOpenDefaults() {
+			return result
+		}
+		return step(a)
+	}
+}
+
+// ifBefore013 limits a step to the directories of 0.12.0 and earlier releases. A tiebreaker serves no clients, so it is not asked.
+func ifBefore013[R any](step func(Access) R) func(Access) R {
+	return func(a Access) (result R) {
+		if !a.predates013() || a.Config.IsTiebreaker() {
 			return result
 		}
 		return step(a)

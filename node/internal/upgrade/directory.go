@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -25,6 +26,19 @@ func (d Directory) has(name string) bool {
 }
 
 func (d Directory) hasMetadata() bool { return d.has("format") || d.has("node_id") }
+
+// formatOf012 is the format of a directory that 0.12.0 has served. A start raises it once all questions are answered.
+const formatOf012 = 4
+
+// predates013 reports whether 0.12.0 or an earlier release was the last to serve the directory. A directory that has lost its format
+// file counts too, because a repeated question harms less than a skipped one.
+func (d Directory) predates013() bool {
+	text, _ := d.read("format")
+	format, _ := strconv.Atoi(text) // anything but a number gives 0
+	// A new directory has the lowest format until its first start has passed the checks, and gets its stamp after that.
+	wasServed := format == formatOf012 || d.has("access-stamp") || d.predatesTranslation()
+	return format <= formatOf012 && d.hasMetadata() && wasServed
+}
 
 var releaseBefore090 = lazyregexp.New(`^0\.[0-8]\.`)
 

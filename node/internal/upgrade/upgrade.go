@@ -3,6 +3,11 @@
 //
 // A step exists only where today's default could open a node, lose data or split a cluster. Each step can be repeated. A
 // step that runs before the checks have passed writes only what earlier releases ignore, so that they still run after a refused start.
+//
+// To add a question, write a func(Access) error, and add it to steps as check: ifBefore013(...). It returns nil unless the node is affected
+// and the operator has not answered, which is usually by stating a key. Its error says what changes, and names the setting for each
+// answer. One run of "lacewing config check" and a refused start both report all open questions. The first start that passes raises the
+// directory's format, so no question is asked again.
 package upgrade
 
 import (

@@ -62,6 +62,34 @@ func TestSettingsOfADirectory(t *testing.T) {
 	}
 }
 
+func TestQuestionsConcernOnlyDirectoriesOfEarlierReleases(t *testing.T) {
+	const stamp = "94406bf95e2f9c92/auto/17 0\n"
+	for name, c := range map[string]struct {
+		files     texts
+		variables string
+		asks      bool
+	}{
+		"a new directory":            {},
+		"an interrupted first start": {files: texts{"format": "1\n", "created": "0.13.0\n", "translates": ""}},
+		"0.1.0":                      {files: texts{"format": "1\n"}, asks: true},
+		"0.11.0":                     {files: texts{"format": "3\n", "translates": "", "access-stamp": stamp}, asks: true},
+		"0.12.0":                     {files: texts{"format": "4\n", "translates": "", "access-stamp": stamp, CredentialsFile: ""}, asks: true},
+		"0.12.0 without its stamp":   {files: texts{"format": "4\n", "translates": ""}, asks: true},
+		"a tiebreaker of 0.12.0":     {files: texts{"format": "4\n", "translates": ""}, variables: "LACEWING_CLUSTER__ROLE=tiebreaker"},
+		"a lost format file":         {files: texts{"node_id": "n", "translates": "", "access-stamp": stamp}, asks: true},
+		"this release":               {files: texts{"format": "5\n", "translates": "", "access-stamp": stamp}},
+		"upgraded from 0.1.0":        {files: texts{"format": "5\n", "access-stamp": stamp}},
+	} {
+		a := Access{Path: t.TempDir(), Config: load(t, c.variables)}
+		for file, text := range c.files {
+			testkit.WriteFile(t, filepath.Join(a.Path, file), []byte(text))
+		}
+		if got := ifBefore013(func(Access) bool { return true })(a); got != c.asks {
+			t.Errorf("%s: asks is %t, want %t", name, got, c.asks)
+		}
+	}
+}
+
 func TestPlainFallbacksBecomeInheritedValues(t *testing.T) {
 	sample := config.Key{Name: "auth.db.super", Type: config.String, Default: "GET super", Sole: true, Plugin: "auth_db", Doc: "A query."}
 	cfg := load(t, "", sample, config.Key{Name: "auth.db.pool", Type: config.Integer, Plugin: "auth_db", Doc: "A size."})

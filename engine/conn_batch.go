@@ -23,13 +23,13 @@ type Batch struct {
 	hasRoutes  bool      // Batch.mayPublish has been true since the current input was read
 	congesting int       // bytes that the current read has added to a congested store or link; see Conn.yieldToBacklog
 
-	role      batchRole
-	touch     uint8              // the bit of Conn.touched that this round sets
-	spent     int                // the used part of the round's budget; see route_budget.go
-	derived   int                // input of the Deriver since chargeDeriver has read the clock
-	postponed fifo[func(*Batch)] // the publishers that wait for the next round
-	lane      *lane
-	peerLoad  *peerLoad // of the link whose broadcasts this round delivers, or nil
+	role        batchRole
+	touch       uint8              // the bit of Conn.touched that this round sets
+	spent       int                // the used part of the round's budget; see route_budget.go
+	pluginInput int                // bytes that hooks, validations and rules have seen since chargePlugins has read the clock
+	postponed   fifo[func(*Batch)] // the publishers that wait for the next round
+	lane        *lane
+	peerLoad    *peerLoad // of the link whose broadcasts this round delivers, or nil
 
 	counts   [NumMetrics]int64 // counted in this round
 	swept    uint32            // value of Engine.sweeps at the last sweep
@@ -241,7 +241,7 @@ func (b *Batch) finish() {
 		b.sweep()
 	}
 	b.now, b.described, b.permit.cache = 0, nil, nil
-	b.spent, b.derived = 0, 0
+	b.spent, b.pluginInput = 0, 0
 	b.touch = touchedByRound
 	if b.peerLoad != nil {
 		b.peerLoad.isDelivering.Store(false)

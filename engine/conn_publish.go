@@ -129,10 +129,7 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 		}
 		return c.hookAndRoute(b, p, en, h, first)
 	}
-	if h.validates {
-		return c.screenAndRoute(b, p, en)
-	}
-	return c.route(b, p, en)
+	return c.validateAndRoute(b, p, en, h)
 }
 
 // hookAndRoute passes b.msg to the Publish hooks of h from index first, and then routes it. A script can be slow and one read can have
@@ -144,10 +141,15 @@ func (c *Conn) hookAndRoute(b *Batch, p *packet.Publish, en *topicEntry, h *hook
 		})
 	}
 	en, next := c.runPublishHooks(b, p, en, h.publish, first)
-	switch {
-	case en == nil:
+	if en == nil {
 		return next
-	case h.validates:
+	}
+	return c.validateAndRoute(b, p, en, h)
+}
+
+// validateAndRoute routes b.msg, after the validations of h if there are any.
+func (c *Conn) validateAndRoute(b *Batch, p *packet.Publish, en *topicEntry, h *hookSet) Next {
+	if h.validates {
 		return c.screenAndRoute(b, p, en)
 	}
 	return c.route(b, p, en)
@@ -198,7 +200,7 @@ func (c *Conn) runPublishHooks(b *Batch, p *packet.Publish, en *topicEntry, hook
 	m := &b.msg
 	m.Inside = c.l.outbox != nil
 	handled, code, n := b.e.callHooksFor(c.qos2Packet(p), hooks[first:], m)
-	b.chargeDeriver(m)
+	b.chargePlugins(m)
 	switch {
 	case code.Failed():
 		if code == packet.NotAuthorized && c.aclLookupPending(b) {

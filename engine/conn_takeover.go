@@ -75,10 +75,8 @@ func (t *endingConns) takeReport(c *Conn) (endReport, bool) {
 
 // awaitReports waits until all postponed reports are complete. The error is that of ctx.
 func (t *endingConns) awaitReports(ctx context.Context) error {
-	for interval := minInputPoll; t.postponed.Load() > 0; interval = min(2*interval, maxInputPoll) {
-		if !periodic.Sleep(ctx, interval) {
-			return ctx.Err()
-		}
+	if !pollUntil(ctx, func() bool { return t.postponed.Load() == 0 }) {
+		return ctx.Err()
 	}
 	return nil
 }

@@ -29,10 +29,10 @@ const (
 	// laneBudget is larger, because it has to combine several broadcasts in each write to a subscriber.
 	laneBudget = 8 * roundBudget
 
-	// deriverTime is the length of a round after which Publish hooks, validations and rules wait for the next one.
-	deriverTime = 10 * time.Millisecond
-	// deriverStride is their input between two readings of the clock, in bytes. A message counts with an eighth of it more.
-	deriverStride = 2 << 10
+	// pluginTime is the length of a round after which Publish hooks, validations and rules wait for the next one.
+	pluginTime = 10 * time.Millisecond
+	// pluginStride is their input between two readings of the clock, in bytes. A message counts with an eighth of it more.
+	pluginStride = 2 << 10
 )
 
 // batchRole says what else the goroutine of a Batch has to do.
@@ -121,13 +121,15 @@ func (b *Batch) charge(k *fanout, en *topicEntry, receivers int) {
 	}
 }
 
-// chargeDeriver counts a message that the Publish hooks, the Deriver or the Validator have just seen. Each of their calls is short, but a round can have thousands,
-// and only the clock knows what they cost.
-func (b *Batch) chargeDeriver(m *Message) {
-	if b.derived += len(m.Payload) + deriverStride/8; b.derived < deriverStride {
+// chargePlugins counts a message that the Publish hooks, the Deriver or the Validator have just seen. Each of their calls is short, but a
+// round can have thousands, and only the clock knows what they cost.
+func (b *Batch) chargePlugins(m *Message) {
+	b.pluginInput += len(m.Payload) + pluginStride/8
+	if b.pluginInput < pluginStride {
 		return
 	}
-	if b.derived = 0; b.role == eventLoop && b.e.time()-b.now > int64(deriverTime) {
+	b.pluginInput = 0
+	if b.role == eventLoop && b.e.time()-b.now > int64(pluginTime) {
 		b.spent = max(b.spent, roundBudget)
 	}
 }

@@ -219,7 +219,7 @@ func (b *Batch) derive(m *Message, en *topicEntry, publisher qos2Packet, connect
 	d := b.beginDerivation(m, publisher.isPersisted(), refusable && m.QoS > 0)
 	d.connection = connection
 	err := h.deriver.Derive(d, m, en.match)
-	b.chargeDeriver(m)
+	b.chargePlugins(m)
 	abandoned := d.Abandoned()
 	d.m, d.scratch, d.connection = nil, Message{}, 0
 	if err == ErrOffload {

@@ -71,7 +71,7 @@ func (c *Conn) screenAndRoute(b *Batch, p *packet.Publish, en *topicEntry) Next 
 		}
 		invalid, slow := orWaiting(h.validator, b.derivation.mayWait).Validate(m, !b.derivation.offloaded)
 		if slow || invalid != nil { // any other message goes on to Batch.derive
-			b.chargeDeriver(m)
+			b.chargePlugins(m)
 		}
 		switch {
 		case slow:

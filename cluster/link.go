@@ -29,8 +29,8 @@ const (
 	maxLinkHello     = 4 << 10         // maximum size of a handshake packet in bytes
 )
 
-// retainedProperty is the user property of CONNECT and CONNACK by which a node announces that it replicates retained messages; see
-// engine.LinkOptions. Release 0.11.0 reads it, and would not replicate them over a link without it.
+// retainedProperty is a user property of CONNECT and CONNACK. It is only sent: release 0.12.0 replicates no retained messages over a link
+// without it.
 const retainedProperty = "retained"
 
 // The user properties of a link's CONNECT that complete its homeAddress. CONNACK has the term too.
@@ -246,10 +246,7 @@ func (l *Links) open(conn net.Conn, peer linkEnd, properties []packet.UserProper
 		return err
 	}
 	l.c.requestPathCheck(peer.node)
-	o := engine.LinkOptions{
-		Peer: peer.home, Name: l.c.nameOf(peer.node), Epoch: epoch, Resume: resume,
-		Retained: propertyOf(properties, retainedProperty) != "",
-	}
+	o := engine.LinkOptions{Peer: peer.home, Name: l.c.nameOf(peer.node), Epoch: epoch, Resume: resume}
 	info := engine.ConnInfo{Peer: addrPort(conn.RemoteAddr()), Local: addrPort(conn.LocalAddr())}
 	return l.home.o.Driver.Carry(conn, o.Hello(), info, func(info engine.ConnInfo, t engine.Transport) (transport.Endpoint, error) {
 		c, err := l.home.o.Engine.OpenLink(o, info, t)

@@ -15,11 +15,9 @@ import (
 
 // revocation is the state for withdrawing access from clients that already have it.
 type revocation struct {
-	revision       atomic.Pointer[revision] // nil until the rules have changed
-	queue          accessQueue
-	exemptions     chain[func(*ClientInfo, Subscription) bool]
-	storesAssigned callback[func() bool] // see SetAssignedCheck
-	storesParts    callback[func() bool] // see SetWideFilterCheck
+	revision   atomic.Pointer[revision] // nil until the rules have changed
+	queue      accessQueue
+	exemptions chain[func(*ClientInfo, Subscription) bool]
 
 	inDoubt       callback[func() bool] // see SetLoginDoubt
 	loginCheck    callback[LoginCheck]

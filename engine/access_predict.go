@@ -128,7 +128,7 @@ func (p *Predictor) Subscribe(sent string) Prediction {
 		if replay != nil {
 			requests = append(requests, permission.Request{Name: replayName(replay.prefix + bare), Action: ActionReplay})
 		}
-		return p.decideFilter(slices.Values(requests), false)
+		return p.decideFilter(slices.Values(requests))
 	})
 	if out.Verdict == Deny {
 		return out
@@ -168,8 +168,8 @@ func (u grantedSub) listWithheld(after, before *permission.Permissions) (found [
 	return found
 }
 
-// decideFilter is decideAll for the requests of a subscription, whose filter may be granted in parts. isWide is as for Engine.grantParts.
-func (p *Predictor) decideFilter(requests iter.Seq[permission.Request], isWide bool) Prediction {
+// decideFilter is decideAll for the requests of a subscription, whose filter may be granted in parts.
+func (p *Predictor) decideFilter(requests iter.Seq[permission.Request]) Prediction {
 	x, all := p.x, slices.Collect(requests)
 	out := p.decideAll(slices.Values(all))
 	if out.Verdict == Allow || !x.who.WideFilters {
@@ -179,7 +179,7 @@ func (p *Predictor) decideFilter(requests iter.Seq[permission.Request], isWide b
 	if d.Verdict != Deny || slices.ContainsFunc(steps, func(s AccessStep) bool { return s.Err != nil && s.Verdict == Deny }) {
 		return out
 	}
-	parts := x.s.e.grantParts(&x.policy, x.who, all[0], p.answers(), isWide)
+	parts := x.policy.Parts(x.who, all[0], p.answers())
 	if parts == "" {
 		return out
 	}
@@ -229,7 +229,7 @@ func (p *Predictor) Resume(name string) Prediction {
 		if isExcused[u] {
 			out.Parts = u.parts()
 		} else if !p.x.isExempt(u) {
-			out = p.decideFilter(u.requests, u.isWide())
+			out = p.decideFilter(u.requests)
 		}
 		if out.Verdict == Allow {
 			allowed = append(allowed, grantedSub{u, out.Parts})

@@ -152,21 +152,6 @@ func TestLoginSparesOnlyTheSameUsersSubscriptionsFromAnAPI(t *testing.T) {
 	})
 }
 
-func TestSubscriptionFromAnAPIIsStoredWithoutMarkBesideOlderNodes(t *testing.T) {
-	for _, isSupported := range []bool{false, true} {
-		w := newWorld(t)
-		w.e.SetAssignedCheck(func() bool { return isSupported })
-		w.connect(packet.V5, "id")
-		testkit.Must(t, w.e.Subscribe("id", engine.Subscription{Filter: "lobby", QoS: 1, RetainHandling: 2}))
-		w.commit()
-		state, err := w.m.Crash(0).Load()
-		testkit.Must(t, err)
-		if got := state.Sessions[0].Subscriptions[0]; got.Assigned != isSupported || got.RetainHandling != 2 {
-			t.Errorf("supported %t: got %+v", isSupported, got)
-		}
-	}
-}
-
 // backendKinds runs f with a scene whose phone has also subscribed to news, which only a backend allows.
 func backendKinds(t *testing.T, f func(*testing.T, *resumeScene, *changingBackend), prepare ...func(*engine.Engine)) {
 	for _, kind := range []string{"database", "service"} {

@@ -178,7 +178,7 @@ func (j *judge) decideSub(u *sub) finding {
 	if f := j.decide(u.requests); f.allowed || f.denied != u.request() {
 		return f
 	}
-	if parts := j.s.e.grantParts(&j.policy, j.who, u.request(), j.answers, u.isWide()); parts != "" {
+	if parts := j.policy.Parts(j.who, u.request(), j.answers); parts != "" {
 		if u.reader != nil && j.policy.Decide(j.who, u.replayRequest(), j, nil).Verdict != Allow {
 			j.found.denied = u.replayRequest()
 		} else {

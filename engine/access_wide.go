@@ -15,10 +15,6 @@ type Parts = permission.Parts
 // NewParts returns the Parts with the given topic filters, which it sorts.
 func NewParts(filters []string) Parts { return permission.NewParts(filters) }
 
-// SetWideFilterCheck is for a cluster whose members may not all know StoredSubscription.Parts. While supported returns false, no further
-// wide filter is granted. It is called with no lock held.
-func (e *Engine) SetWideFilterCheck(supported func() bool) { e.revocation.storesParts.set(supported) }
-
 // parts returns the granted parts of u.
 func (u *sub) parts() Parts {
 	if p := u.granted.Load(); p != nil {
@@ -44,17 +40,8 @@ func (u *sub) storeParts(parts Parts) {
 // grantsWideFilters reports whether the clients of z can have wide filters.
 func (e *Engine) grantsWideFilters(z *Zone) bool { return z.ACLWideFilters && !e.followsOriginal() }
 
-// grantParts returns what the rules grant of a filter that they have denied, or "". isWide says that the client has such a grant
-// already. No lock is held.
-func (e *Engine) grantParts(policy *permission.Policy, who permission.Principal, r permission.Request, answers permission.Answers, isWide bool) Parts {
-	if supported := e.revocation.storesParts.get(); !who.WideFilters || !isWide && supported != nil && !supported() {
-		return ""
-	}
-	return policy.Parts(who, r, answers)
-}
-
-// allowedFilter is Conn.allowed for the filter of a SUBSCRIBE, which may be granted in parts. name returns that of the subscription.
-func (c *Conn) allowedFilter(b *Batch, name func() string, filter string, qos packet.QoS) (parts Parts, ok bool) {
+// allowedFilter is Conn.allowed for the filter of a SUBSCRIBE, which may be granted in parts.
+func (c *Conn) allowedFilter(b *Batch, filter string, qos packet.QoS) (parts Parts, ok bool) {
 	r := permission.Request{Name: filter, Action: ActionSubscribe, Options: permission.OptionsOf(qos, false)}
 	if c.allowed(b, r.Action, r.Name, r.Options) {
 		return "", true
@@ -63,10 +50,7 @@ func (c *Conn) allowedFilter(b *Batch, name func() string, filter string, qos pa
 		return "", false
 	}
 	x := c.subject()
-	x.s.subMu.Lock()
-	old := x.s.subs.get(name())
-	x.s.subMu.Unlock()
-	parts = b.e.grantParts(&x.policy, x.who, r, x.answers, old != nil && old.isWide())
+	parts = x.policy.Parts(x.who, r, x.answers)
 	return parts, parts != ""
 }
 

@@ -55,7 +55,6 @@ func TestWideFilterGetsOnlyItsParts(t *testing.T) {
 		{"a rule against the filter itself", `{deny, all, subscribe, ["b", {eq, "#"}]}. {allow, all}.`, "#", nil, "", ""},
 		{"topics with $", allowing("$x/#"), "#", nil, "", ""},
 		{"the defaults of EMQ", allowing("a"), "#", withOriginalDefaults(t), "", ""},
-		{"an older node", allowing("a"), "#", func(e *engine.Engine) { e.SetWideFilterCheck(func() bool { return false }) }, "", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t)

@@ -234,12 +234,12 @@ func (s *Session) putSub(b *Batch, u, old *sub) {
 // repeats reports whether u replaces old without changing its stored form. The session's mu is held.
 func (u *sub) repeats(old *sub) bool {
 	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil && !old.needsCheck() &&
-		old.storesAssigned == u.storesAssigned && old.parts() == u.parts()
+		old.assigned == u.assigned && old.parts() == u.parts()
 }
 
 // record returns the stored form of u. The session's mu is held.
 func (u *sub) record() *StoredSubscription {
-	x := &StoredSubscription{Subscription: u.Subscription, Assigned: u.storesAssigned, Parts: u.parts()}
+	x := &StoredSubscription{Subscription: u.Subscription, Assigned: u.assigned, Parts: u.parts()}
 	if f := u.feed; f != nil {
 		x.Owed, x.Given = f.owed, f.given
 	} else if u.reader != nil {

@@ -39,11 +39,14 @@ type world struct {
 	prepare    func(*engine.Engine) // if set, called for each new engine before it advances
 }
 
-func newWorld(t rapid.TB) *world {
+func newWorld(t rapid.TB) *world { return newWorldOf(t, "") }
+
+// newWorldOf starts the node with the given ID, which the two ends of a link need to agree on their roles.
+func newWorldOf(t rapid.TB, id string) *world {
 	if t, ok := t.(testkit.Watchable); ok {
 		testkit.Watch(t)
 	}
-	w := &world{t: t, m: store.NewMemory(false), clock: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
+	w := &world{t: t, id: id, m: store.NewMemory(false), clock: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	w.boot()
 	if t, ok := t.(interface{ Cleanup(func()) }); ok && forcedQueueMemory > 0 {
 		t.Cleanup(w.stopPager)

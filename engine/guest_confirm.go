@@ -63,7 +63,7 @@ func (g *guest) requestConfirmations(now int64) {
 		l.mu.Lock()
 		ask := c.link.isUp() && !k.asked && !k.complete()
 		for i := 0; ask && i < len(sums); i++ {
-			if k.buckets[i] = k.buckets[i] || merged && sums[i] == 0 || !retains || !c.link.retains; !k.buckets[i] && merged {
+			if k.buckets[i] = k.buckets[i] || merged && sums[i] == 0 || !retains; !k.buckets[i] && merged {
 				q.buckets, names = append(q.buckets, i), append(names, linkproto.BucketEqual(i, sums[i]))
 			}
 		}

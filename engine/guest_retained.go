@@ -68,7 +68,7 @@ func (g *guest) offerRetained(now int64) (merged bool) {
 	for _, c := range e.links.connected() {
 		k := &c.link.retained
 		hasOffer := c.link.offered && !again && len(g.unmerged) == before
-		if hasOffer || !c.link.retains || !c.link.isUp() || !k.IsIdle() {
+		if hasOffer || !c.link.isUp() || !k.IsIdle() {
 			continue
 		}
 		c.link.offered = true

@@ -80,10 +80,6 @@ func (e *Engine) Subscribe(id string, x Subscription) error { return e.subscribe
 // client checks the subscription like its own.
 func (e *Engine) SubscribeAsClient(id string, x Subscription) error { return e.subscribe(id, x, false) }
 
-// SetAssignedCheck is for a cluster whose members may not all know StoredSubscription.Assigned. While supported returns false, a new
-// subscription is stored without that field. It is called with no lock held.
-func (e *Engine) SetAssignedCheck(supported func() bool) { e.revocation.storesAssigned.set(supported) }
-
 func (e *Engine) subscribe(id string, x Subscription, isAssigned bool) error {
 	if x.Share == "" {
 		group, filter, _, ok := topic.ParseShare(x.Filter)
@@ -115,8 +111,8 @@ func (e *Engine) subscribe(id string, x Subscription, isAssigned bool) error {
 	}
 	b := e.borrowBatch()
 	defer b.release()
-	u, supported := newSub(s, x), e.revocation.storesAssigned.get()
-	u.assigned, u.storesAssigned = isAssigned, isAssigned && (supported == nil || supported())
+	u := newSub(s, x)
+	u.assigned = isAssigned
 	switch _, code := e.addSubOf(b, nil, u, nil); {
 	case code == packet.QuotaExceeded:
 		return fmt.Errorf("subscribe %q: %w", id, ErrQuota)

@@ -42,8 +42,8 @@ type links struct {
 	outageLimit atomic.Int64 // see Session.linkLimit; 0 means none
 	congestedAt atomic.Int64 // bytes queued for a connected peer from which fast publishers are slowed down
 	full        atomic.Int32 // number of link sessions that have reached limit
-	// retaining is the number of connected peers that replicate retained messages with this node.
-	retaining  atomic.Int32
+	// hasConns says that conns is not empty. It spares a publisher the lock.
+	hasConns   atomic.Bool
 	followedAt int64         // when tickSubacks last ran; used by Advance only
 	pingedAt   int64         // when the peers were last pinged; used by Advance only
 	probedAt   int64         // when the routes were last compared; used by Advance only
@@ -93,7 +93,6 @@ type linkSession struct {
 type linkConn struct {
 	peer     string
 	name     string
-	retains  bool // the peer replicates retained messages with this node
 	retained retainsync.Peer
 	routes   *routesync.Peer
 	catchUp  catchup.Link
@@ -139,8 +138,6 @@ type LinkOptions struct {
 	// Resume continues the link session of that epoch. Otherwise a new session replaces the old one, whose queued
 	// messages are lost.
 	Resume bool
-	// Retained enables the replication of retained messages. Both nodes must use the same value.
-	Retained bool
 }
 
 // LinkInfo describes the link to a node.
@@ -152,7 +149,6 @@ type LinkInfo struct {
 	Routes     int  // number of the peer's routes
 	Queue      int  // QoS 1 and 2 messages that are queued for the peer or in flight
 	QueueBytes int  // size of the queued messages
-	Retained   bool // the link replicates retained messages
 	Differ     int  // how many of the 256 buckets of retained messages last differed; only one of the two nodes compares them
 	// MissingBytes is what the peer's store lacks for copying the queued messages that it has borrowed from other nodes.
 	MissingBytes int64
@@ -209,7 +205,7 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 	}
 	e.streams.noteLinkOpened(o)
 	c.link = &linkConn{
-		peer: o.Peer, name: o.Name, retains: o.Retained,
+		peer: o.Peer, name: o.Name,
 		routes:  e.links.routes.NewPeer(o.Peer, peerConn{c}),
 		catchUp: catchup.Link{Conn: peerConn{c}, Peer: o.Peer},
 	}
@@ -302,7 +298,7 @@ func (e *Engine) Links() (all []LinkInfo) {
 			e.links.mu.Lock()
 			i.MissingBytes = c.link.usage[""][nodeMissing]
 			e.links.mu.Unlock()
-			i.Retained, i.Differ = c.link.retains, c.link.retained.DifferingBuckets()
+			i.Differ = c.link.retained.DifferingBuckets()
 		}
 		all = append(all, i)
 	}
@@ -315,11 +311,9 @@ func (l *links) add(c *Conn, created bool) {
 	l.mu.Lock()
 	c.link.created = created
 	l.conns = append(slices.Clone(l.conns), c)
+	l.hasConns.Store(true)
 	c.link.routes.Open()
 	l.mu.Unlock()
-	if c.link.retains {
-		l.retaining.Add(1)
-	}
 }
 
 // isUp reports whether the peer has this node's routes.
@@ -353,16 +347,13 @@ func (l *links) remove(c *Conn, reason string) {
 	if l.copy.source == c { // the next tick resumes the comparisons
 		l.copy.source = nil
 	}
-	was := c.link.retains && slices.Contains(l.conns, c)
 	carried := !c.link.isHalfOpen() && slices.Contains(l.conns, c)
 	l.conns = slices.DeleteFunc(slices.Clone(l.conns), func(o *Conn) bool { return o == c })
+	l.hasConns.Store(len(l.conns) > 0)
 	c.link.routes.Close()
 	l.usage.closed.Add(1)
 	l.updateRoom()
 	l.mu.Unlock()
-	if was {
-		l.retaining.Add(-1)
-	}
 	if carried {
 		e.streams.noteLinkLoss(c.session, onlyQoS0)
 	}
@@ -393,7 +384,7 @@ func (l *links) tick(now int64) {
 	l.resumeComparisons()
 	l.tickAudiences(conns)
 	for _, c := range conns {
-		if c.link.retains && c.link.retained.OwesSecondComparison() {
+		if c.link.retained.OwesSecondComparison() {
 			c.Do(c.compareRetained)
 		}
 		if c.link.intake.isAwaited() {

@@ -88,7 +88,7 @@ func (x *originEncoder) appendOrigin(dst packet.Properties, m *Message, g *share
 // forwardedProperties returns the properties with which the message of k is sent to the peer of c. They are valid until the next call.
 func (c *Conn) forwardedProperties(b *Batch, k *fanout, retain bool) packet.Properties {
 	with := byte(0)
-	if retain && c.link.retains && message.StateOf(k.m).Stamp != (Stamp{}) {
+	if retain && message.StateOf(k.m).Stamp != (Stamp{}) {
 		with = originStamp
 	}
 	b.origin = append(b.toPeer.appendOrigin(b.origin[:0], b.e.onCurrentClock(k.m), k.group, with, false), k.m.Properties...)
@@ -215,7 +215,7 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	}
 	message.StateOf(m).Skew = b.e.timeline.Skew()
 	o, ok := b.ofPeer.cutOrigin(m, b.now+message.StateOf(m).Skew)
-	if !ok || !c.link.retains && message.StateOf(m).Stamp != (Stamp{}) {
+	if !ok {
 		return c.fail(b, packet.ProtocolError)
 	}
 	b.share = o.share

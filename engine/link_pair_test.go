@@ -46,7 +46,7 @@ type pair struct {
 }
 
 func newPair(t rapid.TB) *pair {
-	p := &pair{t: t, nodes: [2]*world{newWorld(t), newWorld(t)}}
+	p := &pair{t: t, nodes: [2]*world{newWorldOf(t, "n0"), newWorldOf(t, "n1")}}
 	p.connect()
 	return p
 }

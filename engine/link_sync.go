@@ -31,7 +31,7 @@ func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
 	case string(syncParts):
 		return c.handleParts(b, body)
 	}
-	if !c.link.retains || len(kind) != 1 {
+	if len(kind) != 1 {
 		return c.fail(b, packet.ProtocolError)
 	}
 	switch kind[0] {

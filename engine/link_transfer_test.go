@@ -68,7 +68,6 @@ func TestCopiesOfRoutesConverge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const nodes, filters = 3, 40
 		m := newMesh(t, nodes)
-		m.old[[2]int{0, 1}] = rapid.Bool().Draw(t, "old")
 		var clients [nodes]*wire
 		var has [nodes]map[string]bool
 		for i, w := range m.nodes {

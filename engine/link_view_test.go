@@ -37,7 +37,6 @@ type slowCluster struct {
 func newSlowCluster(t *testing.T, size int, members ...int) *slowCluster {
 	c := &slowCluster{bandwidth: 1 << 20, since: map[int]uint64{}, cutOff: map[int]bool{}, stalled: map[int]bool{}}
 	c.moveScene = newScene(t, size)
-	c.catchUp = true
 	for i, w := range c.nodes {
 		c.crash(i, 0)
 		w.m = newWorld(t).m

@@ -452,7 +452,7 @@ func (s *Session) mayDepart(st *sessionStatus, r MoveCommit) bool {
 	if s.subState.has(subsChanged) { // the new home's copy lacks the change
 		return false
 	}
-	if st.paged > 0 && s.e.pager.budget.Load() == 0 { // the new home may run a release without pages
+	if st.paged > 0 && s.e.pager.budget.Load() == 0 { // paging is turned off, so no other node is given pages
 		return false
 	}
 	// A node that has not opened its end of a new link would send its marker only to the new home, which would then wait

@@ -76,7 +76,6 @@ type testCluster struct {
 	epochs    int
 	guests    []*movingClient
 	share     string       // prefix of the subscriptions of a moveScene's client
-	catchUp   bool         // the links have all features, also without replication
 	batches   bool         // the registry is a BatchHomes
 	noBatches atomic.Bool  // but the other node does not support them
 	calls     atomic.Int64 // of BeginMove and BeginMoves
@@ -119,8 +118,7 @@ func newTestCluster(t rapid.TB, size int, change ...func(*testCluster)) *testClu
 	m := &testCluster{t: t, books: newBooks(), ends: map[[2]int]*strand{}, mute: map[[2]int]bool{}, marks: map[[2]int]bool{}, engines: make([]*engine.Engine, size), lives: make([]life, size)}
 	t.(interface{ Cleanup(func()) }).Cleanup(m.close) // which rapid.TB does not have
 	for i := range size {
-		m.nodes = append(m.nodes, newWorld(t))
-		m.nodes[i].id = fmt.Sprint("n", i)
+		m.nodes = append(m.nodes, newWorldOf(t, fmt.Sprint("n", i)))
 	}
 	for _, f := range change {
 		f(m)
@@ -260,7 +258,7 @@ func (m *testCluster) connectAs(i, j int, mayResume bool) {
 func (m *testCluster) openEnd(i, j int, epoch string, resume bool) {
 	m.t.Helper()
 	w := m.nodes[i]
-	o := engine.LinkOptions{Peer: fmt.Sprint("n", j), Epoch: epoch, Resume: resume, Retained: w.replicated || m.catchUp}
+	o := engine.LinkOptions{Peer: fmt.Sprint("n", j), Epoch: epoch, Resume: resume}
 	s := &strand{w: w}
 	var err error
 	if s.c, err = w.e.OpenLink(o, engine.ConnInfo{}, s); err != nil {

@@ -24,7 +24,7 @@ type Backlog struct{ p *pager }
 func (e *Engine) Backlog() Backlog { return Backlog{&e.pager} }
 
 // SetMemory sets the bytes of memory that those queues may use together; see Options.QueueMemory. With 0, no further
-// messages move to disk. In a cluster, it must be 0 while any node runs a release without pages.
+// messages move to disk.
 func (k Backlog) SetMemory(bytes int64) {
 	if p := k.p; p.store != nil && p.budget.Swap(max(bytes, 0)) != bytes {
 		p.share.Store(readAheadShare(bytes, 1))

@@ -76,7 +76,7 @@ func (e *Engine) classifyFailure(err error) retainsync.Failure {
 
 // compareRetained starts a comparison with the node of c, unless one is in progress.
 func (c *Conn) compareRetained(b *Batch) {
-	if c.link.retains && b.e.retainer.table.Tree() != nil {
+	if b.e.retainer.table.Tree() != nil {
 		c.logRepairs(b)
 		c.link.retained.Compare(retainedNode{c, b})
 	}
@@ -108,9 +108,6 @@ func (c *Conn) dropRetained(e *Engine) {
 
 // hasRetained reports whether this node need not wait for the retained messages of the peer of c any more.
 func (c *Conn) hasRetained() bool {
-	if !c.link.retains {
-		return true
-	}
 	e := c.l.e
 	complete, gaveUp := c.link.retained.CheckComplete()
 	if gaveUp {

@@ -53,7 +53,7 @@ func (r *retainer) sweepTombstones() {
 func (l *links) needTombstones() bool {
 	return slices.ContainsFunc(l.sessions(), func(s *Session) bool {
 		c := s.conn.Load()
-		return c == nil || (c.link.retains && c.link.retained.MayLackDeletions())
+		return c == nil || c.link.retained.MayLackDeletions()
 	})
 }
 
@@ -114,15 +114,14 @@ func (r *retainer) noteAhead(b *Batch, m *Message) {
 // because routing sends them the message anyway.
 func (b *Batch) replicateRetained(links []delivery, m *Message) {
 	l := &b.e.links
-	if message.StateOf(m).Stamp == (Stamp{}) || l.retaining.Load() == 0 {
+	if message.StateOf(m).Stamp == (Stamp{}) || !l.hasConns.Load() {
 		return
 	}
 	l.mu.Lock()
 	conns := l.conns
 	l.mu.Unlock()
 	for _, c := range conns {
-		routed := slices.ContainsFunc(links, func(d delivery) bool { return d.s == c.session })
-		if routed || !c.link.retains {
+		if slices.ContainsFunc(links, func(d delivery) bool { return d.s == c.session }) {
 			continue
 		}
 		switch direct := c.link.retained.IsIdle() && c.hasRoom(b); {
@@ -164,12 +163,12 @@ func (s *Session) mayQueueRetained(name string) (waits bool) {
 // keepRetainedOrder adds to links the nodes that have no route for the topic any more, but an earlier value in their queue. The new value
 // must follow that one, or a subscriber that returns would get the earlier value last.
 func (b *Batch) keepRetainedOrder(links []delivery, name string) []delivery {
-	if b.e.links.retaining.Load() == 0 {
+	if !b.e.links.hasConns.Load() {
 		return links
 	}
 	for _, c := range b.e.links.connected() {
 		isRouted := slices.ContainsFunc(links, func(d delivery) bool { return d.s == c.session })
-		if !isRouted && c.link.retains && c.session.mayQueueRetained(name) {
+		if !isRouted && c.session.mayQueueRetained(name) {
 			links = append(slices.Clip(links), delivery{s: c.session, qos: 2, rap: true})
 		}
 	}
@@ -180,7 +179,7 @@ func (b *Batch) keepRetainedOrder(links []delivery, name string) []delivery {
 func (b *Batch) oweRetained(s *Session, m *Message) {
 	c := s.conn.Load()
 	isChange := m.Retain && message.StateOf(m).Stamp != (Stamp{})
-	if c == nil || !isChange || !c.link.retains {
+	if c == nil || !isChange {
 		return
 	}
 	if c.link.retained.Owe(m.Topic, false) {
@@ -192,7 +191,7 @@ func (b *Batch) oweRetained(s *Session, m *Message) {
 // the rest, as it does for subscribers.
 func (l *links) feedRetained(b *Batch, s *Session) {
 	c := s.conn.Load()
-	if c == nil || !c.link.retains {
+	if c == nil {
 		return
 	}
 	if c.link.retained.Feed(retainedNode{c, b}, feedChunk) != nil {

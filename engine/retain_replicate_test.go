@@ -25,12 +25,11 @@ type mesh struct {
 	ends   map[[2]int]*farEnd // of the link of the first to the second, while it is there
 	told   map[[2]int]int     // bytes carried
 	seen   func(from, to int, p []byte)
-	old    map[[2]int]bool // the second is an older one, which knows nothing of all this
 	epochs int
 }
 
 func newMesh(t rapid.TB, size int) *mesh {
-	m := &mesh{t: t, ends: map[[2]int]*farEnd{}, told: map[[2]int]int{}, old: map[[2]int]bool{}}
+	m := &mesh{t: t, ends: map[[2]int]*farEnd{}, told: map[[2]int]int{}}
 	for i := range size {
 		w := &world{t: t, id: fmt.Sprint("n", i), m: store.NewMemory(false), clock: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 		w.boot()
@@ -70,7 +69,7 @@ func (m *mesh) connect(i, j int) {
 	}
 	for _, k := range [][2]int{{i, j}, {j, i}} {
 		w := m.nodes[k[0]]
-		o := engine.LinkOptions{Peer: m.nodes[k[1]].id, Epoch: epoch, Resume: resume, Retained: !m.old[[2]int{i, j}]}
+		o := engine.LinkOptions{Peer: m.nodes[k[1]].id, Epoch: epoch, Resume: resume}
 		f := &farEnd{w: w}
 		var err error
 		if f.c, err = w.e.OpenLink(o, engine.ConnInfo{}, f); err != nil {
@@ -348,7 +347,7 @@ func TestRetainedForNewNode(t *testing.T) {
 	m.heal()
 	m.seen = nil
 	m.want(want)
-	if l := m.nodes[0].e.Links()[0]; !l.Retained || differed != 256 {
+	if l := m.nodes[0].e.Links()[0]; differed != 256 {
 		t.Errorf("link %+v: %d parts differed, want 256", l, differed)
 	}
 	m.pass(6)
@@ -436,51 +435,6 @@ func TestRetainedThatWasDropped(t *testing.T) {
 	f.w.b.Flush()
 	m.quiesce()
 	m.want(want)
-}
-
-// An older node hears nothing that it does not know, and others agree without it.
-func TestRetainedWithOldNode(t *testing.T) {
-	m := newMesh(t, 3)
-	m.old[[2]int{0, 2}], m.old[[2]int{1, 2}] = true, true
-	m.seen = func(i, j int, p []byte) {
-		if i != 2 && j != 2 {
-			return
-		}
-		for len(p) > 0 {
-			h, n, err := packet.ParseHeader(packet.V5, p)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if h.Type == packet.TypePublish {
-				var x packet.Publish
-				if err := x.Decode(packet.V5, h.Flags, p[n:n+h.Remaining]); err != nil {
-					t.Fatal(err)
-				}
-				if user := x.Properties[3]; user < '0' || user > '3' { // the first byte of the first user property
-					t.Errorf("a message to or of the old node has the flag %q", user)
-				}
-				if string(x.Properties) != "" && bytes.Count(x.Properties, []byte{byte(packet.PropUser), 0}) > 2 {
-					t.Errorf("more than two properties: %q", x.Properties)
-				}
-			}
-			p = p[n+h.Remaining:]
-		}
-	}
-	m.heal()
-	s := m.nodes[2].connect(packet.V5, "s") // for a clean session, the node would ask for a notice, which an older one never does
-	s.say(sub("t/#", 1))
-	m.quiesce()
-	s.all()
-	m.set(0, "t/1", "x")
-	m.set(0, "u/1", "y")
-	m.pass(6)
-	s.want("PUBLISH t/1=x q1 #1")
-	want := map[string]string{"t/1": "x", "u/1": "y"}
-	for i := range 2 {
-		if got := m.has(i); !maps.Equal(got, want) {
-			t.Errorf("node %d has %v, want %v", i, got, want)
-		}
-	}
 }
 
 // A node whose clock is ahead does not decide for ever, and moves no other's clock by more than a minute.

@@ -44,9 +44,8 @@ type sub struct {
 	partial bool
 	// provisional says that the next login has to check the filter; see subProvisional. Changed with Session.subMu and mu held.
 	provisional bool
-	// assigned says that an operator has made the subscription, so a login does not suspend it. storesAssigned says that the store has
-	// that fact too. Changed like provisional.
-	assigned, storesAssigned bool
+	// assigned says that an operator has made the subscription, so a login does not suspend it. Changed like provisional.
+	assigned bool
 	// wasAllowed says that the rules have allowed it for the present login. Guarded by Session.subMu.
 	wasAllowed bool
 	// suspended says that the access rules deny the filter; see access_suspend.go. Changed with Session.subMu and node.mu held.

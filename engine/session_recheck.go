@@ -127,7 +127,7 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 func (c *Conn) grantsPartsOf(client *ClientInfo, k permission.Request) bool {
 	e := c.l.e
 	policy := e.policy()
-	return k.Action == ActionSubscribe && e.grantParts(&policy, e.principalOf(client, loginRulesOf(&c.acl)), k, lastAnswers{&c.acl}, false) != ""
+	return k.Action == ActionSubscribe && policy.Parts(e.principalOf(client, loginRulesOf(&c.acl)), k, lastAnswers{&c.acl}) != ""
 }
 
 // allows reports whether the completed recheck has allowed u.

@@ -316,7 +316,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		}
 		return c.refuseFilter(b, denied, f.QoS)
 	}
-	parts, ok := c.allowedFilter(b, name, bare, f.QoS)
+	parts, ok := c.allowedFilter(b, bare, f.QoS)
 	if !ok {
 		if replay != nil && b.unknown == nil {
 			at.reason = "the access rules deny the filter"
@@ -352,7 +352,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		}
 		at.hooks, at.next, at.sub = hooks, next, x
 		if changed, _ := topic.CutLocal(x.Filter); parts != "" && changed != bare {
-			if parts, ok = c.allowedFilter(b, name, changed, f.QoS); !ok {
+			if parts, ok = c.allowedFilter(b, changed, f.QoS); !ok {
 				return refuse(changed)
 			}
 		}
@@ -633,7 +633,7 @@ func (s *Session) endAssignments(b *Batch) {
 	defer s.mu.Unlock()
 	for _, u := range s.subs.all() {
 		if u.assigned {
-			u.assigned, u.storesAssigned = false, false
+			u.assigned = false
 			s.putSub(b, u, u)
 		}
 	}

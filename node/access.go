@@ -18,7 +18,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -45,8 +44,6 @@ func (n *Node) startAccess() {
 	n.engine.SetWillCheck(n.checkWill)
 	n.engine.SetDemotionCheck(n.isDemoted)
 	n.engine.OnImpliedFilters(n.reviseAccess)
-	n.engine.SetAssignedCheck(func() bool { return n.meta.HasLevel(featurelevel.AssignedSubscriptions) })
-	n.engine.SetWideFilterCheck(func() bool { return n.meta.HasLevel(featurelevel.WideFilters) })
 	n.acl.revocations = newRevocations(n.engine, n.meta)
 	n.acl.revisions.pending = make(chan struct{}, 1)
 	n.acl.view, n.acl.lists = n.meta.View, accesslist.NewFollower(n.engine, n.meta.View)

@@ -5095,7 +5095,7 @@ components:
           type: boolean
           description: >-
             Also end the sessions whose last login was one of these users, whatever their client IDs, and publish none of their wills.
-            This includes users that were deleted earlier. It is refused until all nodes are upgraded.
+            This includes users that were deleted earlier.
           x-go-type-skip-optional-pointer: true
         dry_run: {type: boolean, description: 'Change nothing, and only count what would be deleted.', x-go-type-skip-optional-pointer: true}
 

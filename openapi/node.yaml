@@ -2163,7 +2163,7 @@ components:
         logins: {type: array, items: {type: string}, description: The plugins whose servers accept the node's own login.}
         listeners: {type: object, additionalProperties: {type: boolean}, description: 'Whether each MQTT and HTTP listener that should be open is open, by key. Absent until the node has started.'}
         recovered: {type: boolean, description: Whether the node has recovered its cluster without the calling node., x-go-type-skip-optional-pointer: true}
-        disk_full: {type: boolean, description: Whether the node's disk has no space for its journal or for one of its copies. Release 0.10.0 does not report it., x-go-type-skip-optional-pointer: true}
+        disk_full: {type: boolean, description: Whether the node's disk has no space for its journal or for one of its copies., x-go-type-skip-optional-pointer: true}
         vacated: {type: boolean, description: Whether the node is a tiebreaker that has passed all of its sessions on., x-go-type-skip-optional-pointer: true}
         reaches: {type: object, additionalProperties: {type: boolean}, description: 'Whether the node''s last heartbeat to each other member has succeeded, by node ID.'}
         aside: {type: array, items: {type: string}, description: IDs of the members that the leader has told to step aside because of a broken link. Absent unless the node is the leader or in contact with it.}
@@ -2177,7 +2177,7 @@ components:
         memory_used: {type: integer, format: int64, description: 'The live data of the process, and what a burst of broadcasts would add.'}
         memory_load: {type: integer, format: int64, description: The part of `memory_used` that the other nodes do not have already.}
         store: {$ref: '#/components/schemas/PeerPool'}
-        disk_share: {type: integer, format: int64, description: 'How large each store may be that has a copy on this node. Release 0.10.0 does not report it.', x-go-type-skip-optional-pointer: true}
+        disk_share: {type: integer, format: int64, description: 'How large each store may be that has a copy on this node.', x-go-type-skip-optional-pointer: true}
         descriptors: {$ref: '#/components/schemas/PeerPool'}
         listeners: {type: object, additionalProperties: {$ref: '#/components/schemas/PeerPool'}, description: 'The connections of each listener, by protocol and name.', x-go-type-skip-optional-pointer: true}
 

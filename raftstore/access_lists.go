@@ -51,7 +51,7 @@ func (l *AccessList) isOrphaned() bool { return l != nil && l.Orphaned }
 type confinementKey struct{}
 
 // WithConfinement returns a context whose edits cannot end a user's confinement: a list that loses its last allow rule becomes Confined,
-// and a deletion leaves it empty. That needs the level featurelevel.Withdrawals.
+// and a deletion leaves it empty.
 func WithConfinement(ctx context.Context) context.Context {
 	return context.WithValue(ctx, confinementKey{}, true)
 }

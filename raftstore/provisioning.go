@@ -22,16 +22,15 @@ type deleteDeviceUsers struct {
 	Lists        bool     `json:"lists"` // the access lists with those names are deleted too
 	Time         int64    `json:"time"`
 	NoSuperusers bool     `json:"no_superusers,omitempty"`
-	DefersLists  bool     `json:"defers_lists,omitempty"`
+	DefersLists  bool     `json:"defers_lists,omitempty"` // false only in the stored logs of earlier releases
 	DropsWills   bool     `json:"drops_wills,omitempty"`
 	OnlyOrphans  bool     `json:"only_orphans,omitempty"` // see DeleteOrphanedLists
 }
 
-// Deletion has the options of [Store.DeleteDeviceUsers]. All but Lists need the level featurelevel.Withdrawals.
+// Deletion has the options of [Store.DeleteDeviceUsers].
 type Deletion struct {
-	Lists       bool // the access lists with the users' names are deleted too
-	DefersLists bool // those lists stay in effect until [Store.DeleteOrphanedLists]
-	DropsWills  bool // see [View.IsRetired]
+	Lists      bool // the access lists with the users' names are deleted too, but stay in effect until [Store.DeleteOrphanedLists]
+	DropsWills bool // see [View.IsRetired]
 }
 
 type noSuperusersKey struct{}
@@ -54,7 +53,7 @@ func (s *Store) DeleteDeviceUsers(ctx context.Context, kind string, ids []string
 	}
 	return s.do(ctx, cmdDeleteDeviceUsers, deleteDeviceUsers{
 		Kind: kind, IDs: ids, Time: time.Now().UnixNano(), NoSuperusers: ExcludesSuperusers(ctx),
-		Lists: how.Lists, DefersLists: how.DefersLists, DropsWills: how.DropsWills,
+		Lists: how.Lists, DefersLists: true, DropsWills: how.DropsWills,
 	})
 }
 

@@ -88,8 +88,7 @@ func noteChange(ctx context.Context, body any, index uint64) {
 			return
 		}
 		rules, scan = true, true
-		// A script that deletes users one by one must not wait for scans. DefersLists implies that all nodes know Revoked.
-		if b.DefersLists && len(b.IDs) == 1 {
+		if len(b.IDs) == 1 { // a script that deletes users one by one must not wait for scans
 			scan, kind, revoked = false, b.Kind, b.IDs
 		}
 	default:

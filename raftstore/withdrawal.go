@@ -7,8 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
-// This file has what the nodes need to end the logins and wills of a device user. Older nodes would ignore all of it, so the callers
-// need the level featurelevel.Withdrawals.
+// This file has what the nodes need to end the logins and wills of a device user.
 
 // Revocation says whether a write of a credential ends the logins that were made with it. The writer decides that, because a new hash
 // may have the same password.

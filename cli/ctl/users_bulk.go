@@ -44,12 +44,9 @@ func (s *session) usersImport(kind lacewing.DeviceUserKind, noun string) *cobra.
 			return fmt.Errorf("--existing must be error, skip or replace, not %q", existing)
 		}
 		params := &lacewing.ImportDeviceUsersParams{
-			Kind: &kind, Existing: &mode, DryRun: &dryRun,
+			Kind: &kind, Existing: &mode, DryRun: &dryRun, Disconnect: &disconnect,
 			Algorithm:    optional[lacewing.ImportDeviceUsersParamsAlgorithm](strings.ReplaceAll(strings.ToLower(algorithm), "-", "")),
 			SaltPosition: optional[lacewing.ImportDeviceUsersParamsSaltPosition](strings.ToLower(saltPosition)),
-		}
-		if disconnect { // an older node does not know the parameter
-			params.Disconnect = &disconnect
 		}
 		switch {
 		case params.Algorithm != nil && !params.Algorithm.Valid():

@@ -74,17 +74,12 @@ func (s *session) deleteCredential(api credentialAPI) *cobra.Command {
 			if lost := describeSessions(trial.Value); lost != "" {
 				request.EndSessions, err = askToEndSessions(cmd, fmt.Sprintf("Deleting %s %s ends %s.", api.kind, args[0], lost))
 			}
-			if err != nil && !needsUpgrade(err) {
+			if err != nil {
 				return err
 			}
 		}
 		hadRules := api.plugin == "auth_username" && !dryRun && s.hasAccessList(cmd, args[0])
 		a, err := send(request)
-		if needsUpgrade(err) { // a stolen login must not stay valid until the upgrade is complete
-			note(cmd, "warning: the sessions stay, because not all nodes are upgraded; run the command again after the upgrade")
-			request.EndSessions = false
-			a, err = send(request)
-		}
 		if err != nil {
 			return err
 		}
@@ -103,11 +98,6 @@ func (s *session) deleteCredential(api credentialAPI) *cobra.Command {
 func (s *session) hasAccessList(cmd *cobra.Command, username string) bool {
 	_, err := apiclient.Fetch[lacewing.UserAccess](s.Lacewing.GetUserAccess(cmd.Context(), &lacewing.GetUserAccessParams{Username: username}))
 	return err == nil
-}
-
-func needsUpgrade(err error) bool {
-	r := apiclient.Refused(err)
-	return r != nil && r.Reason == lacewing.CodeUpgradeRequired
 }
 
 // describeSessions returns "" if a deletion ends no persistent session.

@@ -11,17 +11,11 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// minRevision is the first revision of the import operations in which a node compares itself with the source.
-const minRevision = 2
-
 // check asks the nodes whether they can apply the import, without changing anything. It returns rows for the settings
 // that would not take effect, including those that would leave a node more permissive than the source.
 func (m *importer) check(ctx context.Context) ([]inventory.Row, error) {
 	for _, n := range m.state.Nodes {
-		switch {
-		case n.Revision < minRevision:
-			return nil, fmt.Errorf("node %s runs an older release: upgrade it before the import", n.Node)
-		case m.inv.FragileSessions && n.Adopts && !n.AdoptApi:
+		if m.inv.FragileSessions && n.Adopts && !n.AdoptApi {
 			return nil, fmt.Errorf("adopt.from on %s would destroy the sessions on the other nodes of this EMQ X 3.0 cluster: set adopt.api and adopt.node.N, or unset adopt.from", n.Node)
 		}
 	}

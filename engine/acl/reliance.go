@@ -74,19 +74,3 @@ func appendNetworks(all []netip.Prefix, selectors ...selector) []netip.Prefix {
 	}
 	return all
 }
-
-// SelectsZones reports whether a rule has the client selector zone.
-func (r *Rules) SelectsZones() bool {
-	return slices.ContainsFunc(r.rules, func(u rule) bool { return namesZone(u.selector) })
-}
-
-func namesZone(s selector) bool {
-	switch s := s.(type) {
-	case anyOf:
-		return slices.ContainsFunc(s, namesZone)
-	case allOf:
-		return slices.ContainsFunc(s, namesZone)
-	}
-	_, isZone := s.(inZone)
-	return isZone
-}

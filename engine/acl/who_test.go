@@ -25,11 +25,3 @@ func TestAttributeSelector(t *testing.T) {
 		}
 	}
 }
-
-func TestSelectsZones(t *testing.T) {
-	for who, want := range map[string]bool{`all`: false, `{user, "zone"}`: false, `{zone, "a"}`: true, `{'or', [{user, "a"}, {'and', [{zone, "a"}]}]}`: true} {
-		if got := mustParse(t, `{allow, `+who+`, pubsub, ["a"]}.`).SelectsZones(); got != want {
-			t.Errorf("%s: got %t", who, got)
-		}
-	}
-}

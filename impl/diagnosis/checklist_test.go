@@ -14,13 +14,3 @@ func TestEveryWarningHasASecurityItem(t *testing.T) {
 		}
 	}
 }
-
-// Release 0.7.0 answers these IDs with checks that pass unsafe setups.
-func TestWeakerChecksOfOlderNodesAreNotRequested(t *testing.T) {
-	ids, err := selectItems(nil)
-	for _, old := range []string{"anonymous", "known_credentials", "topics", "client_ids", "certificates", "cookie"} {
-		if err != nil || slices.Contains(ids, old) {
-			t.Errorf("got %v, %v, want no %s", ids, err, old)
-		}
-	}
-}

@@ -5,7 +5,7 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// nodeReport is the result of askState. A release without replication sends only the NodeState.
+// nodeReport is the result of askState.
 type nodeReport struct {
 	api.NodeState
 	Hosted       []nodeapi.Home `json:"hosted,omitempty"` // the homes that the node serves

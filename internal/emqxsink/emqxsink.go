@@ -140,7 +140,7 @@ func Settings(kind, name string, c, params Fields) (settings map[string]string, 
 	return settings, nil
 }
 
-// likeEMQX is set only where it makes a difference, because a cluster with an older node cannot store it.
+// likeEMQX is set only where it makes a difference.
 const likeEMQX = "like_emqx"
 
 // joinPath appends the path of an action to the one in its connector's URL.

@@ -13,38 +13,13 @@
 package featurelevel
 
 const (
-	// Current is the level of this source tree, which has not been released.
-	Current = 18
+	// Current is the level of this source tree.
+	Current = 19
 	// Min is the lowest level with which a node may connect to this one. It applies only to the handshake: after all nodes have been
 	// stopped and upgraded, their rows in the member table still have older levels.
-	Min = 17
+	Min = 18
 	// MinRelease is the release with the level Min.
-	MinRelease = "0.11.0"
+	MinRelease = "0.12.0"
 )
 
 // The level from which nodes support each feature that Min lacks follows here, as one constant for each feature.
-
-// AssignedSubscriptions is the level from which a stored subscription records that it has come from an API.
-const AssignedSubscriptions = 18
-
-// DeadLetterLimits is the level from which a rule can limit its dead letters. An older node would keep them all, and reject messages
-// when it cannot.
-const DeadLetterLimits = 18
-
-// PartialRetries is the level from which a rule's dead letter can name the republish actions that have failed. An older node would
-// retry all actions.
-const PartialRetries = 18
-
-// SinksLikeEMQX is the level from which a sink can have the setting like_emqx.
-const SinksLikeEMQX = 18
-
-// Withdrawals is the level from which a write can end the logins, sessions and wills of a device user, and from which a user's list
-// keeps confining after it has lost its allow rules.
-const Withdrawals = 18
-
-// RuleConditions is the level from which the cluster's access rules can have conditions on the QoS, the retain flag and the zone.
-const RuleConditions = 18
-
-// WideFilters is the level from which a stored or moved subscription can have the granted parts of its filter. An older node would
-// ignore them, and queue all topics.
-const WideFilters = 18

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules/internal/sink"
@@ -113,14 +112,6 @@ func (s Sink) Redacted() Sink {
 func (s Sink) WithSecretsOf(stored Sink) (_ Sink, err error) {
 	s.Settings, err = sink.KeepSecrets(s.Settings, stored.Settings)
 	return s, err
-}
-
-// Level returns the feature level that a node needs to read the settings of the sink.
-func (s Sink) Level() int {
-	if strings.TrimSpace(s.Settings[sink.LikeEMQX]) != "" {
-		return featurelevel.SinksLikeEMQX
-	}
-	return featurelevel.Min
 }
 
 // Warning says why the statement of a sink may not store what the device sent, as far as its text shows that, or returns "".

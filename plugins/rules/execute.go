@@ -8,7 +8,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -289,8 +288,7 @@ func (x *execution) actOn(d *engine.Derivation, res result, republish bool) erro
 			}
 		}
 	}
-	keepsInput := republish && firstErr != nil && (r.DeadLetters || x.queue != nil)
-	if keepsInput && x.e.env.Store.HasLevel(featurelevel.PartialRetries) {
+	if keepsInput := republish && firstErr != nil && (r.DeadLetters || x.queue != nil); keepsInput {
 		x.failures = append(x.failures, failure{r, firstErr, &partialRetry{steps, failed}})
 	}
 	return nil

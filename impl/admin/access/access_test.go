@@ -10,9 +10,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // fileRules is a node that enforces the stored rules, or else its own text.
@@ -35,29 +33,6 @@ func (e *fileRules) RulesInEffect() RuleSet {
 	text := cmp.Or(string(latest.Text), e.own)
 	rules, err := acl.Parse("", strings.NewReader(text))
 	return RuleSet{Rules: rules, Text: []byte(text), Digest: rules.Digest(), Version: latest.Number, Invalid: err}
-}
-
-// An older node could not parse such rules, and would deny everything.
-func TestNewConditionsWaitForAllMembers(t *testing.T) {
-	for text, needsUpgrade := range map[string]bool{
-		`{allow, {zone, "plant"}, pubsub, ["a"]}.`:                        true,
-		`{allow, {'or', [{user, "a"}, {zone, "plant"}]}, pubsub, ["a"]}.`: true,
-		`{allow, all, {publish, [{qos, 1}]}, ["a"]}.`:                     true,
-		`{allow, {user, "a"}, pubsub, ["a"]}.`:                            false,
-	} {
-		c := admintest.New(t, "a@x", "b@x")
-		New(c.Views["a@x"], &fileRules{c: c.Cluster})
-		s := New(c.Cluster, &fileRules{c: c.Cluster})
-		self := raftstore.Member{ID: c.Store.NodeID(), Name: "b@x", Address: "b:1", Level: featurelevel.Current}
-		testkit.Must(t, c.Store.PutMember(t.Context(), self, true))
-		older := raftstore.Member{ID: c.Fail("a@x", &admintest.Faulty{}).ID(), Name: "a@x", Address: "a:1", Level: featurelevel.RuleConditions - 1}
-		testkit.Must(t, c.Store.AddMember(t.Context(), older, ""))
-		_, err := s.storeRules(t.Context(), raftstore.AccessVersion{Text: []byte(text)}, nil)
-		isRefused := err != nil && strings.Contains(err.Error(), "upgrade it first")
-		if _, isStored := c.Store.View().AccessRules(); isRefused != needsUpgrade || isStored == needsUpgrade {
-			t.Errorf("%s: got %v, and stored %t", text, err, isStored)
-		}
-	}
 }
 
 func TestRulesReachEveryNode(t *testing.T) {

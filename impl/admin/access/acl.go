@@ -14,7 +14,6 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -135,11 +134,6 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 		rules, err := parseRules(v.Text)
 		if err != nil {
 			return out, err
-		}
-		if rules.OptionDependent() || rules.SelectsZones() { // an older node could not parse the rules, and would deny everything
-			if err := s.cluster.Store.RequireLevel(ctx, featurelevel.RuleConditions); err != nil {
-				return out, admin.StoreError(err)
-			}
 		}
 		v.Rules, out.Rules, out.Warnings = rules.Len(), rules.Len(), append(out.Warnings, rules.Warnings()...)
 	}

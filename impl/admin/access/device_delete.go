@@ -9,7 +9,6 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -92,11 +91,6 @@ func (s *Service) DeleteDeviceUsers(ctx context.Context, kind CredentialKind, r 
 		}
 	}
 	audit.Target(ctx, string(kind)+" "+strings.Join(names, " "))
-	if r.EndSessions {
-		if err := store.RequireLevel(ctx, featurelevel.Withdrawals); err != nil {
-			return out, admin.FeatureError(err)
-		}
-	}
 	if r.DryRun {
 		audit.DryRun(ctx)
 		out.PendingNodes = []string{}
@@ -108,9 +102,7 @@ func (s *Service) DeleteDeviceUsers(ctx context.Context, kind CredentialKind, r 
 	audit.Change(ctx, nil, map[string]any{"names": len(names), "deleted": out.Deleted, "end_sessions": r.EndSessions})
 
 	// A client without its list could use every topic. The list therefore stays until the nodes have disconnected the user's clients.
-	// Beside an older node, it can only be deleted together with the user.
-	inSteps := store.HasLevel(featurelevel.Withdrawals)
-	how := raftstore.Deletion{Lists: kind == ByUsername, DefersLists: inSteps, DropsWills: r.EndSessions}
+	how := raftstore.Deletion{Lists: kind == ByUsername, DropsWills: r.EndSessions}
 	if err := store.DeleteDeviceUsers(ctx, string(kind), names, how); err != nil {
 		return out, admin.FeatureError(err)
 	}
@@ -119,7 +111,7 @@ func (s *Service) DeleteDeviceUsers(ctx context.Context, kind CredentialKind, r 
 	} else {
 		out.PendingNodes = s.cluster.ConfirmAccess(ctx)
 	}
-	if how.Lists && inSteps {
+	if how.Lists {
 		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), admin.ConfirmTimeout) // a silent node may have used up the request's time
 		defer cancel()
 		if err := store.DeleteOrphanedLists(limited, string(kind), names); err != nil {

@@ -16,7 +16,6 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
@@ -109,11 +108,6 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 		audit.DryRun(ctx)
 	} else if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
 		return nil, api.DeviceUserImport{}, admin.Fail(admin.Retryable, "the cluster has no leader, so users cannot be imported")
-	}
-	if o.Disconnect {
-		if err := s.cluster.Store.RequireLevel(ctx, featurelevel.Withdrawals); err != nil {
-			return nil, api.DeviceUserImport{}, admin.FeatureError(err)
-		}
 	}
 	all := &s.imports
 	if !all.busy.CompareAndSwap(false, true) {

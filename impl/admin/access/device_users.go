@@ -13,7 +13,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -115,7 +114,7 @@ func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, u api.
 	case err != nil:
 	case !update:
 		err = s.addCredential(ctx, c, u.Superuser)
-	case conv.Deref(u.Disconnect) && s.canDisconnect(ctx):
+	case conv.Deref(u.Disconnect):
 		err = s.changePassword(ctx, c, u)
 	default:
 		err = s.storeCredential(ctx, c, u.Superuser, raftstore.IfPresent, "")
@@ -125,9 +124,7 @@ func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, u api.
 
 func (s *Service) addCredential(ctx context.Context, c raftstore.Credential, superuser *bool) error {
 	// A node that receives a deletion and this write together must still disconnect the clients of the deleted user.
-	if s.cluster.Store.HasLevel(featurelevel.Withdrawals) {
-		ctx = raftstore.WithRevocation(ctx, raftstore.RevokeLogins)
-	}
+	ctx = raftstore.WithRevocation(ctx, raftstore.RevokeLogins)
 	err := s.storeCredential(ctx, c, superuser, raftstore.IfAbsent, "")
 	if err == nil {
 		s.warnOfAnonymousAccess(ctx)
@@ -150,16 +147,6 @@ func (s *Service) changePassword(ctx context.Context, c raftstore.Credential, u 
 			return err
 		}
 	}
-}
-
-// canDisconnect reports whether all nodes can end the logins of a changed user. Otherwise it warns, because the change itself is still
-// worth making.
-func (s *Service) canDisconnect(ctx context.Context) bool {
-	err := s.cluster.Store.RequireLevel(ctx, featurelevel.Withdrawals)
-	if err != nil {
-		admin.Warn(ctx, "the user's clients stay connected until you kick them, because not all nodes are upgraded")
-	}
-	return err == nil
 }
 
 // warnOfAnonymousAccess tells whoever adds a user that this keeps no other client out.
@@ -195,7 +182,7 @@ func (s *Service) storeCredential(ctx context.Context, c raftstore.Credential, f
 // connections too. Errors: *[MissingError], Conflict.
 func (s *Service) SetSuperuser(ctx context.Context, kind CredentialKind, name string, superuser, disconnect bool) error {
 	audit.Target(ctx, string(kind)+" "+name)
-	if !superuser && disconnect && s.canDisconnect(ctx) {
+	if !superuser && disconnect {
 		ctx = raftstore.WithRevocation(ctx, raftstore.RevokeIfDemoted)
 	}
 	lookup := func(v raftstore.View, name string) (raftstore.Credential, bool) {

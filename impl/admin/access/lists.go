@@ -16,7 +16,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -176,30 +175,16 @@ const ListsKey = "mqtt.user_acl"
 // keepsConfinement reports whether a user stays confined when its list loses its allow rules. With another value of mqtt.acl_nomatch, those
 // rules confine nobody.
 func keepsConfinement(c *admin.Cluster) bool {
-	return c.Config().IsAuto(config.NoMatchKey) && c.Store.HasLevel(featurelevel.Withdrawals)
+	return c.Config().IsAuto(config.NoMatchKey)
 }
 
 // Edit changes the given lists, either all or none. It ends no user's confinement. The result has no PendingNodes yet. Errors: BadParam,
 // Forbidden, CredentialExists, *[admin.MissingError], Quota, Conflict.
 func (s Lists) Edit(ctx context.Context, edit raftstore.ListEdit, lists ...api.UserAccess) (api.UserAccessApplied, error) {
-	if slices.ContainsFunc(lists, func(l api.UserAccess) bool { return l.Confined }) {
-		if err := s.cluster.Store.RequireLevel(ctx, featurelevel.Withdrawals); err != nil {
-			return api.UserAccessApplied{}, admin.FeatureError(err)
-		}
-	}
 	if keepsConfinement(s.cluster) {
 		ctx = raftstore.WithConfinement(ctx)
 	}
-	before := s.cluster.Store.View()
-	out, err := s.edit(ctx, edit, lists)
-	after := s.cluster.Store.View()
-	isReleased := func(l api.UserAccess) bool {
-		return l.Username != AllClients && before.AccessList(l.Username).Confines() && !after.AccessList(l.Username).Confines()
-	}
-	if i := slices.IndexFunc(lists, isReleased); err == nil && i >= 0 && s.cluster.Config().IsAuto(config.NoMatchKey) {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("user %.100q is no longer confined to its list, because not all nodes are upgraded", lists[i].Username))
-	}
-	return out, err
+	return s.edit(ctx, edit, lists)
 }
 
 // Release deletes the list of a user, and ends its confinement. Its result and its errors are those of [Lists.Edit].

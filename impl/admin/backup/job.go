@@ -64,7 +64,7 @@ type request struct {
 	Data     []byte        `json:",omitempty"`
 	Stamp    engine.Stamp  `json:",omitzero"`
 	Complete bool          `json:",omitempty"` // of stepEnd: the whole backup or restore has succeeded
-	Mark     bool          `json:",omitempty"` // of stepInstall: the coordinator will remove the mark of an incomplete restore; 0.11.0 needs it
+	Mark     bool          `json:",omitempty"` // of stepInstall, and only sent: without it, release 0.12.0 does not mark the restore as incomplete
 	Partial  bool          `json:",omitempty"` // of stepSnapshot: leave out what cannot be read
 
 	Files    []File            `json:",omitempty"` // of stepRefresh
@@ -283,11 +283,7 @@ func (j *job) run(ctx context.Context, r *request) (out reply, err error) {
 	case stepMetadata:
 		j.metadata.Write(r.Data)
 	case stepInstall:
-		install := o.Cluster.Store.Restore
-		if r.Mark {
-			install = o.Cluster.Store.BeginRestore
-		}
-		err = install(bytes.NewReader(j.metadata.Bytes())) // stepBridges reads it again
+		err = o.Cluster.Store.BeginRestore(bytes.NewReader(j.metadata.Bytes())) // stepBridges reads it again
 	case stepRefresh:
 		return j.refresh(ctx, r.Files, r.Settings)
 	case stepStamp:

@@ -12,7 +12,7 @@ import (
 // askSearch is the query for one node's part of a client search.
 const askSearch admin.Query[clientSearch, part[api.Client]] = "search"
 
-// askSearchExact is askSearch with Exact. Release 0.11.0 sends both queries, so both must be answered.
+// askSearchExact is askSearch with Exact. Release 0.12.0 sends both queries, so both must be answered.
 const askSearchExact admin.Query[clientSearch, part[api.Client]] = "clients.search"
 
 // clientSearch holds the arguments of askSearch.

@@ -12,7 +12,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -67,11 +66,6 @@ func (s *Rules) PutRule(ctx context.Context, name string, mode PutMode, edit fun
 func (s *Rules) storeRule(ctx context.Context, e *rules.Engine, r rules.Rule, create bool) error {
 	if err := rules.CheckRule(r); err != nil {
 		return invalid(err)
-	}
-	if r.DeadLetterLimit > 0 {
-		if err := s.cluster.Store.RequireLevel(ctx, featurelevel.DeadLetterLimits); err != nil {
-			return admin.FeatureError(err)
-		}
 	}
 	definition, _ := json.Marshal(r) // strings and booleans always encode
 	stored := raftstore.Rule{Name: r.Name, Definition: string(definition)}
@@ -148,8 +142,7 @@ func (s *Rules) SaveRule(ctx context.Context, name string, spec api.RuleSpec) (a
 		// A client that does not know these options must not change them.
 		exists := old.SQL != ""
 		r.KeepStrings = !conv.Or(spec.StringsAsJson, exists && !old.KeepStrings)
-		// An older node would keep all failed inputs, and reject messages when it cannot.
-		if !exists && spec.DeadLetters == nil && r.HasDeadLettersByDefault() && s.cluster.Store.HasLevel(featurelevel.DeadLetterLimits) {
+		if !exists && spec.DeadLetters == nil && r.HasDeadLettersByDefault() {
 			old.DeadLetters, old.DeadLetterLimit = true, rules.DefaultDeadLetterLimit
 		}
 		r.DeadLetters, r.DeadLetterLimit = conv.Or(spec.DeadLetters, old.DeadLetters), conv.Or(spec.DeadLetterLimit, old.DeadLetterLimit)

@@ -15,7 +15,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -32,11 +31,6 @@ func (s *Rules) PutSink(ctx context.Context, sink rules.Sink, create bool) error
 		return err
 	}
 	store := s.cluster.Store
-	if level := sink.Level(); level > featurelevel.Min {
-		if err := store.RequireLevel(ctx, level); err != nil {
-			return admin.FeatureError(err)
-		}
-	}
 	err = raftstore.Update(ctx, store, raftstore.Row(raftstore.View.Sink, sink.Name), func(write context.Context, old *raftstore.Sink) error {
 		sink, err := complete(sink, decodeSink(store.View(), old))
 		if err != nil {

@@ -26,8 +26,7 @@ const (
 
 const retainerStorageKey = "retainer.storage_type"
 
-// importRevision tells lacewing migrate that this node reports the settings that make it more permissive than the
-// source.
+// importRevision is only sent: `lacewing migrate` of release 0.12.0 refuses a node that reports less.
 const importRevision = 2
 
 // maxListedClients limits how many client IDs an import status lists.

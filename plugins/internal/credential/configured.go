@@ -9,7 +9,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/configured"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -93,9 +92,7 @@ func (s storedTable) Put(ctx context.Context, stated configured.Credential, was 
 	if err != nil {
 		return err
 	}
-	if s.store.HasLevel(featurelevel.Withdrawals) {
-		ctx = raftstore.WithRevocation(ctx, raftstore.RevokeLogins)
-	}
+	ctx = raftstore.WithRevocation(ctx, raftstore.RevokeLogins)
 	if was != "" {
 		return s.store.PutCredential(s.expecting(ctx, c.ID, was), c, raftstore.IfPresent)
 	}

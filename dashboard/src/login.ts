@@ -24,7 +24,7 @@ export type Role = NonNullable<Login['role']>
 
 /** Whether the user's role includes another. It only decides what is shown; the node enforces the roles. */
 export function can(needed: Role): boolean {
-	const role = (login.value ?? suspended.value)?.role ?? 'admin' // an older node has no roles
+	const role = (login.value ?? suspended.value)?.role
 	return role === needed || role === 'admin' || (role === 'operator' && (needed === 'viewer' || needed === 'publisher'))
 }
 

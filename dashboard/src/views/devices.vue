@@ -4,7 +4,7 @@ import { computed, reactive, ref, watch } from 'vue'
 import Import from '../access/Import.vue'
 import { setDevicePassword } from '../access/password'
 import { withPending } from '../actions'
-import { download, lacewing, orNull, unwrap, type ApiError, type Schemas } from '../api'
+import { download, lacewing, orNull, unwrap, type Schemas } from '../api'
 import { cluster, openEndpoints } from '../cluster'
 import { ask, attempt } from '../feedback'
 import { count, plain } from '../format'
@@ -82,16 +82,15 @@ async function add() {
 /** Asks before it deletes users, and offers to keep their sessions. */
 async function removeUsers(names: string[], subject: string, means: string) {
 	const send = (options: Omit<Schemas['DeviceUserNames'], 'names'>) => unwrap(lacewing.POST('/device_users/delete', { params: params(), body: { names, ...options } }))
-	// During a rolling upgrade, the cluster can delete users, but cannot end their sessions.
-	const trial = await send({ end_sessions: true, dry_run: true }).catch((fault: ApiError) => ((fault.body as Partial<Schemas['Failure']>)?.code === 'upgrade_required' ? null : Promise.reject(fault)))
-	const uncounted = trial?.pending_nodes.length ? d.sessions_uncounted(trial.pending_nodes.join(', ')) : ''
-	const hint = `${d.sessions_lost(count(trial?.sessions ?? 0), count(trial?.messages ?? 0))} ${uncounted}`.trim()
+	const trial = await send({ end_sessions: true, dry_run: true })
+	const uncounted = trial.pending_nodes.length ? d.sessions_uncounted(trial.pending_nodes.join(', ')) : ''
+	const hint = `${d.sessions_lost(count(trial.sessions ?? 0), count(trial.messages ?? 0))} ${uncounted}`.trim()
 	await ask({
 		title: t.access.delete_title(subject),
-		text: trial ? means : `${means} ${d.sessions_stay}`,
+		text: means,
 		action: t.common.delete,
 		danger: true,
-		fields: trial ? { endSessions: { label: d.end_sessions, hint, type: 'flag', value: 'true' } } : undefined,
+		fields: { endSessions: { label: d.end_sessions, hint, type: 'flag', value: 'true' } },
 		async run({ endSessions }) {
 			const result = await send({ end_sessions: endSessions === 'true' })
 			// The dialog stays open, because only a repeated request ends the sessions on those nodes.

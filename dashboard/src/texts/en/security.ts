@@ -170,7 +170,6 @@ export default {
 		end_sessions: 'End the sessions, and publish no wills',
 		sessions_lost: (sessions: string, messages: string) => `Persistent sessions: ${sessions}. Queued messages: ${messages}. Keep them if the devices continue with another login.`,
 		sessions_uncounted: (nodes: string) => `The sessions on ${nodes} are not counted.`,
-		sessions_stay: 'The sessions stay, because not all nodes are upgraded.',
 		sessions_remain: (nodes: string) => `The deletion is stored, but sessions may remain on ${nodes}. Repeat it before you use a name again.`,
 		chosen: (n: string, all: string) => `${n} of ${all} selected`,
 		choose_all: 'Select all',

@@ -171,7 +171,6 @@ const zh: typeof en = {
 		end_sessions: '结束会话，且不发布遗嘱',
 		sessions_lost: (sessions, messages) => `持久会话：${sessions}。排队消息：${messages}。如果设备将改用其他凭据登录，请保留它们。`,
 		sessions_uncounted: (nodes) => `未计入 ${nodes} 上的会话。`,
-		sessions_stay: '并非所有节点都已升级，因此会话将保留。',
 		sessions_remain: (nodes) => `删除已保存，但 ${nodes} 上可能仍有会话。再次使用该名称前，请重复此操作。`,
 		chosen: (n, all) => `已选择 ${n} / ${all}`,
 		choose_all: '全选',

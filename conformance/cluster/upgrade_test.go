@@ -24,7 +24,7 @@ import (
 // release is a release that clusters are upgraded from.
 type release struct{ commit, version string }
 
-var previous = release{"2d26262a4122999372c895b633e1f5cbb6a6597d", "0.11.0"}
+var previous = release{"ba568b66ddcf4167cc84517341e608e14fd6f1dc", "0.12.0"}
 
 // unpack puts the files of the release into a folder, from the history of the repository.
 func (r release) unpack(dir string) error {

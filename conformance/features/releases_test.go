@@ -2,11 +2,14 @@ package features
 
 import (
 	"archive/zip"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path"
+	"path/filepath"
 	"sync"
 	"testing"
 
@@ -63,31 +66,70 @@ func TestDataOfRelease0100(t *testing.T) {
 // the rule "parse", and two sessions with one queued message each. The session "gauge" belongs to the stored user "bea". The session
 // "watcher" belongs to a token of "ann", and its subscription to "alarms" is suspended.
 func TestDataOfRelease0110(t *testing.T) {
-	checkDataOfRelease(t, "testdata/level17", func(s site) {
-		checkSampleOfLevel16(s)
-		s.ctl("no JSON 1", "rules", "dead-letters", "list", "parse")
-		s.ctl("no JSON 2", "rules", "dead-letters", "list", "parse")
-		s.ctl("allow all bea/#", "acl", "user", "show", "bea")
-		s.ctl(`"alarms" is suspended`, "subscriptions", "show", "watcher")
+	checkDataOfRelease(t, "testdata/level17", checkSampleOfLevel17)
+}
 
-		// Without this key, a token admits any username. Only the stored proof then protects the session.
-		token, foreign := sampleToken(s, sampleSecret), signToken(s, "bob", sampleSecret)
-		s.ctl("", "config", "unset", "auth.jwt.verify_claims.sub")
-		s.dial(s.near, "external", login("other", "ann", foreign))
-		s.refused(packet.NotAuthorized, "external", login("watcher", "ann", foreign))
-		s.ctl("", "config", "set", "auth.jwt.verify_claims.sub", "%u")
+// Commit ba568b66 (0.12.0) upgraded the directory level17, and wrote testdata/level18.zip and level18.backup. They also have:
+//
+//   - the listener "lobby", whose zone allows anonymous clients, and the settings "anonymous = refuse" that the upgrade has stored for it
+//   - the session "panel" of the user "cleo", with two queued messages. Its wide filter "#" has the part "cleo/#", and its subscription
+//     to "notices" comes from an API.
+//   - the user "dora", who has stayed confined after the deletion of her list
+func TestDataOfRelease0120(t *testing.T) {
+	checkDataOfRelease(t, "testdata/level18", func(s site) {
+		publisher := s.dial(s.near, "external", login("valve", "anyone", "secret"))
+		publisher.Say("foreign/cmd", 1, "hidden")
+		publisher.Say("cleo/cmd", 1, "offline")
+		s.ctl("mqueue_len 3 ", "sessions", "show", "panel") // a login would withhold the other topics, so only the queue shows the stored part
+		panel := login("panel", "cleo", "secret")
+		panel.CleanStart = false
+		resumed := s.dial(s.near, "external", panel)
+		resumed.Want("cleo/cmd", 1, "queued")
+		if path.Base(s.t.Name()) == "directory" { // a restore changes the rules, which suspends the subscription from the API
+			resumed.Want("notices", 1, "assigned")
+		}
+		resumed.Want("cleo/cmd", 1, "offline")
 
-		gauge, watcher := login("gauge", "bea", "secret"), login("watcher", "ann", token)
-		gauge.CleanStart, watcher.CleanStart = false, false
-		s.dial(s.near, "external", gauge).Want("bea/cmd", 1, "open")
-		resumed, publisher := s.dial(s.near, "external", watcher), s.dial(s.near, "external", login("valve", "anyone", "secret"))
-		publisher.Say("alarms", 1, "withheld")
-		publisher.Say("news", 1, "live")
-		resumed.Want("news", 1, "queued", "live")
-		s.ctl("", "acl", "rollback")
-		publisher.Say("alarms", 1, "allowed")
-		resumed.Want("alarms", 1, "allowed")
+		checkSampleOfLevel17(s) // it changes the rules too
+
+		// The sample's rules allow everything, which hides a confinement.
+		s.ctl("", "acl", "import", testkit.WriteFile(s.t, filepath.Join(s.t.TempDir(), "acl.conf"), []byte(`{deny, all, pubsub, ["closed"]}.`)))
+		s.dial(s.near, "external", login("valve", "anyone", "secret"), "news")
+		if err := s.dial(s.near, "external", login("door", "dora", "secret")).Subscribe("news", 1); !errors.Is(err, packet.NotAuthorized) {
+			s.t.Errorf("the subscription of a confined user: got %v, want %v", err, packet.NotAuthorized)
+		}
+
+		s.refused(packet.BadUserNameOrPassword, "lobby", hello("anonymous"))
+		s.ctl("", "config", "set", "auth.user.anonymous", "ignore") // only the stored settings have kept that client out
+		s.ctl("", "config", "set", "auth.jwt.anonymous", "ignore")
+		s.dial(s.near, "lobby", hello("anonymous"))
 	})
+}
+
+func checkSampleOfLevel17(s site) {
+	checkSampleOfLevel16(s)
+	s.ctl("no JSON 1", "rules", "dead-letters", "list", "parse")
+	s.ctl("no JSON 2", "rules", "dead-letters", "list", "parse")
+	s.ctl("allow all bea/#", "acl", "user", "show", "bea")
+	s.ctl(`"alarms" is suspended`, "subscriptions", "show", "watcher")
+
+	// Without this key, a token admits any username. Only the stored proof then protects the session.
+	token, foreign := sampleToken(s, sampleSecret), signToken(s, "bob", sampleSecret)
+	s.ctl("", "config", "unset", "auth.jwt.verify_claims.sub")
+	s.dial(s.near, "external", login("other", "ann", foreign))
+	s.refused(packet.NotAuthorized, "external", login("watcher", "ann", foreign))
+	s.ctl("", "config", "set", "auth.jwt.verify_claims.sub", "%u")
+
+	gauge, watcher := login("gauge", "bea", "secret"), login("watcher", "ann", token)
+	gauge.CleanStart, watcher.CleanStart = false, false
+	s.dial(s.near, "external", gauge).Want("bea/cmd", 1, "open")
+	resumed, publisher := s.dial(s.near, "external", watcher), s.dial(s.near, "external", login("valve", "anyone", "secret"))
+	publisher.Say("alarms", 1, "withheld")
+	publisher.Say("news", 1, "live")
+	resumed.Want("news", 1, "queued", "live")
+	s.ctl("", "acl", "rollback")
+	publisher.Say("alarms", 1, "allowed")
+	resumed.Want("alarms", 1, "allowed")
 }
 
 func checkSampleOfLevel16(s site) {
@@ -153,7 +195,7 @@ func checkSampleSettings(s site) {
 }
 
 // sampleDeadLetters has the number of dead letters in the samples that have any.
-var sampleDeadLetters = map[string]int{"testdata/level17": 2}
+var sampleDeadLetters = map[string]int{"testdata/level17": 2, "testdata/level18": 2}
 
 // checkDataOfRelease starts a node from each of the two samples, and checks what all releases have written before it calls checkMore.
 func checkDataOfRelease(t *testing.T, sample string, checkMore func(site)) {

@@ -201,8 +201,8 @@ func streamKeys(p, what string) []Key {
 }
 
 func peerCertKeys(p string) []Key {
-	return []Key{{Name: p + ".peer_cert_as_username", Type: Enum, Enum: []string{"off", "cn", "dn", "crt"}, Default: "off", Guards: Identity, Permissive: "off",
-		Doc: "Take the username from the client certificate: its common name (cn), its distinguished name (dn), or the whole certificate in binary DER form (crt). Behind a load balancer that terminates TLS, the name comes from the PROXY protocol version 2 header. A client without a certificate is accepted only if an authentication plugin accepts its password."},
+	return []Key{{Name: p + ".peer_cert_as_username", Type: Enum, Enum: []string{"off", "cn", "dn", "rfc2253", "crt"}, Default: "off", Guards: Identity, Permissive: "off",
+		Doc: "Take the username from the client certificate: its common name (cn), its distinguished name (dn), that name as OpenSSL and mosquitto write it (rfc2253), or the whole certificate in binary DER form (crt). Behind a load balancer that terminates TLS, the name comes from the PROXY protocol version 2 header. A client without a certificate is accepted only if an authentication plugin accepts its password."},
 		{Name: p + ".peer_cert_login", Type: Flag, Default: "off", Guards: Logins, Permissive: "true",
 			Doc: "Whether a verified client certificate is a complete login. If so, the client needs no password, authentication plugins are skipped, and allow_anonymous does not apply. The username is the certificate's common name unless peer_cert_as_username selects something else. Requires verify = verify_peer with a private CA in cacertfile, or proxy_protocol on a port that only the load balancer can reach."},
 	}

@@ -142,7 +142,7 @@ type Listener struct {
 	Access               []AccessRule // the first match decides; without a match the connection is allowed
 	ProxyProtocol        bool
 	ProxyProtocolTimeout time.Duration
-	PeerCertAsUsername   string // "", cn, dn, crt
+	PeerCertAsUsername   string // "", cn, dn, rfc2253, crt
 	PeerCertLogin        bool
 	UseFirstCommonName   bool // as in mosquitto; otherwise the last one is the username
 	RequireUsername      bool

@@ -1,14 +1,18 @@
 package engine
 
 import (
+	"cmp"
+
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/certname"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
 // valid reports whether u is one of the PeerCertUse constants.
 func (u PeerCertUse) valid() bool {
 	switch u {
-	case PeerCertNone, PeerCertCommonName, PeerCertSubject, PeerCertWhole:
+	case PeerCertNone, PeerCertCommonName, PeerCertSubject, PeerCertRFC2253, PeerCertWhole:
 		return true
 	}
 	return false
@@ -24,10 +28,25 @@ func (u PeerCertUse) name(cert *PeerCert) string {
 		return cert.CommonName
 	case PeerCertSubject:
 		return cert.Subject
+	case PeerCertRFC2253: // a pre-shared key, and a load balancer that sends only the common name, provide no DER
+		return cmp.Or(certname.Parse([]byte(cert.DER)).RFC2253(), cert.Subject)
 	case PeerCertWhole:
 		return cert.DER
 	}
 	return ""
+}
+
+// namesUnderDN returns the names that a client of a listener with PeerCertRFC2253 would have with PeerCertSubject, and otherwise empty ones.
+// Their bans apply too, so that a change from one spelling to the other admits no banned device.
+func (c *Conn) namesUnderDN(clientID, username string) (dnClientID, dnUsername string) {
+	if username == "" || c.info.PeerCert == nil || c.l.options().PeerCertAsUsername != PeerCertRFC2253 {
+		return "", ""
+	}
+	name := tenantname.Add(c.tenant.nameOrEmpty(), c.info.PeerCert.Subject)
+	if clientID == username {
+		return name, name
+	}
+	return "", name
 }
 
 // missingNameLog logs the clients of one listener that are refused because neither a certificate nor an authenticator

@@ -35,6 +35,7 @@ func TestNameOfCertificate(t *testing.T) {
 		{"all of it", PeerCertWhole, whole, "", "0\x80\xff"},
 		{"the name goes before an accepted one", PeerCertCommonName, whole, "right", "device"},
 		{"subject, told by a balancer", PeerCertSubject, short, "", "device"},
+		{"OpenSSL's subject, told by a balancer", PeerCertRFC2253, short, "", "device"},
 		{"all of it, not told", PeerCertWhole, short, "", "-"},
 		{"no common name", PeerCertCommonName, &PeerCert{Subject: "O=x"}, "", "-"},
 		{"no certificate", PeerCertCommonName, nil, "", "-"},

@@ -150,7 +150,14 @@ func (c *Conn) banned(hs *handshake) bool {
 
 func (c *Conn) bannedAs(clientID, username string) bool {
 	check := c.l.e.banCheck.get()
-	return check != nil && c.isSubjectToBans() && check(clientID, username, c.info.Peer.Addr().Unmap())
+	if check == nil || !c.isSubjectToBans() {
+		return false
+	}
+	addr := c.info.Peer.Addr().Unmap()
+	if id, name := c.namesUnderDN(clientID, username); name != "" && check(id, name, addr) {
+		return true
+	}
+	return check(clientID, username, addr)
 }
 
 // bannedFolded reports whether a ban matches another spelling of the client's username or ID. It checks only names that

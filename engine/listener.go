@@ -30,7 +30,8 @@ const (
 	PeerCertNone       PeerCertUse = ""
 	PeerCertCommonName PeerCertUse = "cn"
 	PeerCertSubject    PeerCertUse = "dn"
-	PeerCertWhole      PeerCertUse = "crt" // the whole certificate in DER encoding, which is not valid text
+	PeerCertRFC2253    PeerCertUse = "rfc2253" // the subject as OpenSSL prints it with -nameopt RFC2253
+	PeerCertWhole      PeerCertUse = "crt"     // the whole certificate in DER encoding, which is not valid text
 )
 
 // ListenerOptions configures a Listener.
@@ -161,7 +162,7 @@ func (l *Listener) set(o ListenerOptions) error {
 	case o.MaxConnections < 0 || o.MaxConnRate < 0 || o.ByteLimit.Rate < 0 || o.ByteLimit.Burst < 0 || o.MessageLimit.Rate < 0 || o.MessageLimit.Burst < 0:
 		return fmt.Errorf("listener %s %s: %w: limits must not be negative", o.Protocol, o.Name, ErrBadSetting)
 	case !o.PeerCertAsUsername.valid():
-		return fmt.Errorf("listener %s %s: %w: PeerCertAsUsername must be cn, dn, crt or empty, not %q",
+		return fmt.Errorf("listener %s %s: %w: PeerCertAsUsername must be cn, dn, rfc2253, crt or empty, not %q",
 			o.Protocol, o.Name, ErrBadSetting, o.PeerCertAsUsername)
 	case strings.ContainsAny(o.Mountpoint, "+#\x00"):
 		return fmt.Errorf("listener %s %s: %w: mountpoint must not contain +, # or NUL", o.Protocol, o.Name, ErrBadSetting)

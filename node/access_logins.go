@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/certname"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -49,6 +50,9 @@ func (r *revocations) applyBans() {
 		case !b.MayDisconnect():
 		case b.As == raftstore.BanClientID:
 			r.engine.RecheckLogin(b.Who)
+			if id := certname.FromEarlier(b.Who); id != b.Who {
+				r.engine.RecheckLogin(id)
+			}
 		default:
 			r.requestScan()
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/fold"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
@@ -202,25 +201,7 @@ func (v View) DropsWill(c Subject, now time.Time) bool {
 
 // hasBan reports whether accepts is true for an active ban that matches a client.
 func (v View) hasBan(c Subject, now time.Time, accepts func(Ban) bool) (found bool) {
-	check := func(b Ban) { found = found || accepts(b) && !b.Ended(now) }
-	try := func(_, key string) {
-		if b, ok := tree.Get(v.s.bans, key); ok {
-			check(b)
-		}
-	}
-	for _, k := range [...]struct {
-		as, who string
-		fold    bool
-	}{{BanClientID, c.ClientID, c.FoldClientID}, {BanUsername, c.Username, c.FoldUsername}} {
-		switch {
-		case k.who == "" || tree.Len(v.s.bans) == 0:
-		case k.fold:
-			tree.WalkPrefix(v.s.banSpellings, spellingKey(k.as, fold.Name(k.who), ""), try)
-		default:
-			try("", pairKey(k.as, k.who))
-		}
-	}
-	v.s.addressBans(c.Addr, check)
+	_, found = v.findBan(c, now, accepts)
 	return found
 }
 

@@ -262,20 +262,7 @@ func (v View) BansAfter(now time.Time, as, who string, limit int) (rows []Ban) {
 // Banned returns an active ban that matches a client's ID, username or address. Empty names and the zero address are
 // not looked up.
 func (v View) Banned(clientID, username string, addr netip.Addr, now time.Time) (ban Ban, found bool) {
-	for _, k := range [...]struct{ as, who string }{{BanClientID, clientID}, {BanUsername, username}} {
-		if k.who == "" {
-			continue
-		}
-		if b, ok := tree.Get(v.s.bans, pairKey(k.as, k.who)); ok && !b.Ended(now) {
-			return b, true
-		}
-	}
-	v.s.addressBans(addr, func(b Ban) {
-		if !found && !b.Ended(now) {
-			ban, found = b, true
-		}
-	})
-	return ban, found
+	return v.findBan(Subject{ClientID: clientID, Username: username, Addr: addr}, now, anyBan)
 }
 
 // NextBanEnd returns the earliest expiry time of any ban.

@@ -136,6 +136,22 @@ func TestDTLSCertificates(t *testing.T) {
 	try("added", "three", psk("three")...)
 }
 
+func TestDTLSSubjects(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, who := range [][]string{{"ca"}, {"127.0.0.1", "-CA", "ca.pem", "-CAkey", "ca.key"}, {"meter", "-CA", "ca.pem", "-CAkey", "ca.key"}} {
+		args := strings.Fields(fmt.Sprintf("req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=%s/UID=7 -out %[1]s.pem -keyout %[1]s.key", who[0]))
+		testkit.Must(t, exec.Command(testkit.Program(t, "openssl"), append(args, who[1:]...)...).Run())
+	}
+	for use, want := range map[string]string{"dn": "CN=meter,0.9.2342.19200300.100.1.1=7", "rfc2253": "UID=7,CN=meter"} {
+		b := loaded(t, "coap", "coap.certfile=127.0.0.1.pem", "coap.keyfile=127.0.0.1.key", "coap.dtls.cacertfile=ca.pem",
+			"coap.dtls.verify=verify_peer", "coap.dtls.peer_cert_as_username="+use)
+		libcoap(t, "openssl", "", "-c", "meter.pem", "-j", "meter.key", "-C", "ca.pem", "coaps://"+b.Addr("coap:dtls")+"/mqtt?c=meter")
+		if info, _ := b.Engine().Client("meter"); info.Username != want {
+			t.Errorf("%s: got the username %q, want %q", use, info.Username, want)
+		}
+	}
+}
+
 // nat is a socket whose datagrams go out from another port after rebind. The old one hears nothing any more.
 type nat struct {
 	net.PacketConn // where they come in

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
+	"github.com/lacewing-mqtt/lacewing/internal/certname"
 )
 
 // TLS holds the TLS settings of a listener. The files are in PEM or DER format.
@@ -304,16 +305,9 @@ func recordPeerCert(info *engine.ConnInfo, cs tls.ConnectionState) {
 	}
 }
 
-var oidCommonName = []int{2, 5, 4, 3}
-
 // peerCertOf extracts the fields of a client certificate that the engine uses.
 func peerCertOf(c *x509.Certificate) *engine.PeerCert {
-	cert := &engine.PeerCert{CommonName: c.Subject.CommonName, Subject: c.Subject.String(), DER: string(c.Raw)}
-	for _, n := range c.Subject.Names {
-		if name, _ := n.Value.(string); n.Type.Equal(oidCommonName) {
-			cert.FirstCommonName = name
-			break
-		}
-	}
-	return cert
+	subject := certname.Parse(c.Raw)
+	first, last := subject.CommonNames()
+	return &engine.PeerCert{CommonName: last, FirstCommonName: first, Subject: subject.DN(), DER: string(c.Raw)}
 }

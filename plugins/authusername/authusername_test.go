@@ -6,6 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -56,12 +57,15 @@ func TestConfigured(t *testing.T) {
 }
 
 func TestTrustCertificates(t *testing.T) {
+	template := testkit.LeafTemplate("pump")
+	template.Subject.SerialNumber = "7"
+	cert := &engine.PeerCert{CommonName: "pump", DER: string(testkit.SelfSigned(t, template).Raw)}
 	for _, c := range []struct {
 		flag, name string
 		denied     bool
-	}{{"off", "pump", true}, {"on", "pump", false}, {"on", "admin", true}} {
+	}{{"off", "pump", true}, {"on", "pump", false}, {"on", "serialNumber=7,CN=pump", false}, {"on", "admin", true}} {
 		b := plugintest.Start(t, Descriptor(), "auth.user.trust_certificates="+c.flag)
-		r := &engine.ConnectRequest{Username: c.name, HasUsername: true, PeerCert: &engine.PeerCert{CommonName: "pump"}, Zone: "external"}
+		r := &engine.ConnectRequest{Username: c.name, HasUsername: true, PeerCert: cert, Zone: "external"}
 		if d, _ := b.Engine.ExplainLogin(t.Context(), r); (d.Result == engine.Deny) != c.denied {
 			t.Errorf("%+v: got %v", c, d.Result)
 		}

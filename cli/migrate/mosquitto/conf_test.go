@@ -23,6 +23,7 @@ func TestSettings(t *testing.T) {
 		{"certificates", tls + "capath cas;require_certificate true;use_identity_as_username true;tls_version tlsv1.2", `listener.ssl.external=8883
 			listener.ssl.external.fail_if_no_peer_cert=on listener.ssl.external.peer_cert_as_username=cn listener.ssl.external.peer_cert_login=on zone.mosquitto1.allow_anonymous=
 			mqtt.allow_anonymous=false listener.ssl.external.tls_versions=tlsv1.3,tlsv1.2`, ""},
+		{"subjects", tls + "cafile pem;require_certificate true;use_subject_as_username true", "listener.ssl.external.peer_cert_as_username=rfc2253", ""},
 		{"large cookies", "websockets_headers_size 16384;listener 1;protocol websockets", "listener.ws.external.max_header_size=16384", ""},
 		{"no WebSocket listener", "websockets_headers_size 16384;listener 1", "", "websockets_headers_size"},
 		{"no authority", tls + "cafile gone;require_certificate true", "listener.ssl.external=off", "is missing"},

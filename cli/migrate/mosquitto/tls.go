@@ -24,7 +24,7 @@ func (r *reader) listenerTLS(l *listener, key string) bool {
 	case "cn":
 		r.set("use_identity_as_username", key+".peer_cert_as_username", "cn")
 	case "dn":
-		r.setApproximate("use_subject_as_username", key+".peer_cert_as_username", "dn", "the components of the subject may be in a different order")
+		r.set("use_subject_as_username", key+".peer_cert_as_username", "rfc2253")
 	}
 	if l.identity() != "" && required && has(".cacertfile") {
 		r.inv.Settings[key+".peer_cert_login"] = "on"

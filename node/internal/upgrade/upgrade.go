@@ -43,6 +43,8 @@ var steps = []struct {
 	{name: "ask about topics that no rule matches", check: ifDefaultsWereOpen(checkUnmatchedTopics)},
 	{name: "ask about unverified usernames", check: ifDefaultsWereOpen(checkUnverifiedUsernames)},
 	{name: "ask about clients without rows", check: checkClientsWithoutRows},
+	{name: "ask for subjects in their present spelling", check: ifBefore013(checkEarlierSubjects)},
+	{name: "ask about the subjects of a mosquitto.conf", check: ifBefore013(checkMosquittoSubjects)},
 	{name: "keep refusing clients without a username", keep: keepRefusingWithoutUsername},
 	{name: "keep ignoring the names of servers", keep: keepIgnoringHostNames},
 	{name: "keep accepting any audience", keep: keepAcceptingAudiences},
@@ -50,6 +52,7 @@ var steps = []struct {
 	{name: "advise on sessions", advise: ifDefaultsWereOpen(adviseOnSessions)},
 	{name: "advise on login servers", advise: ifDefaultsWereOpen(adviseOnLoginServers)},
 	{name: "advise on clients without rows", advise: adviseOnClientsWithoutRows},
+	{name: "advise on subjects in the earlier spelling", advise: ifBefore013(adviseOnEarlierSubjects)},
 }
 
 // SettingsFile, in the data directory, has the settings that the steps have stored. They apply unless the operator sets their keys.

@@ -3,7 +3,6 @@ package coapnet
 import (
 	"bytes"
 	"context"
-	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -18,6 +17,7 @@ import (
 	"github.com/pion/transport/v5/deadline"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/certname"
 	"github.com/lacewing-mqtt/lacewing/internal/overload"
 )
 
@@ -129,11 +129,10 @@ func (n *session) handshake(ctx context.Context) error {
 	if name := string(state.IdentityHint); name != "" {
 		n.cert = &engine.PeerCert{CommonName: name, Subject: name}
 	} else if len(state.PeerCertificates) > 0 { // the library accepts a certificate only if it has requested one
-		c, err := x509.ParseCertificate(state.PeerCertificates[0])
-		if err != nil {
-			return err
-		}
-		n.cert = &engine.PeerCert{CommonName: c.Subject.CommonName, Subject: c.Subject.String(), DER: string(c.Raw)}
+		der := state.PeerCertificates[0]
+		subject := certname.Parse(der)
+		_, name := subject.CommonNames()
+		n.cert = &engine.PeerCert{CommonName: name, Subject: subject.DN(), DER: string(der)}
 	}
 	return nil
 }

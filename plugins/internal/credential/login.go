@@ -6,6 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/certname"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -57,11 +58,18 @@ func (p *Plugin) AuthLimits() engine.AuthLimits {
 
 func (p *Plugin) decide(r *engine.ConnectRequest, mayBlock bool) (d engine.Decision, known bool) {
 	d, known = p.byPolicy(r, mayBlock)
-	if c := r.PeerCert; d.Result == engine.Deny && p.TrustCertificates && c != nil && r.Username != "" &&
-		(r.Username == c.CommonName || r.Username == c.Subject) {
+	if d.Result == engine.Deny && p.TrustCertificates && provesUsername(r.PeerCert, r.Username) {
 		d = engine.Decision{Result: engine.Ignore}
 	}
 	return d, known
+}
+
+// provesUsername reports whether a certificate, which may be nil, has the username as its common name or its subject.
+func provesUsername(c *engine.PeerCert, username string) bool {
+	if c == nil || username == "" {
+		return false
+	}
+	return username == c.CommonName || username == c.Subject || username == certname.Parse([]byte(c.DER)).RFC2253()
 }
 
 func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.Decision, known bool) {

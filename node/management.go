@@ -90,7 +90,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 			Cluster: c, Home: n.homeID(), Release: n.release, Dir: n.data.path,
 			Guest: n.guestEngine, Refresh: n.applyRestored, RejectClients: n.rejectDuringRestore,
 			ACLFile: n.acl.fileInEffect, ReloadACLFile: func() error { return n.acl.reload(n.Config().Path(config.ACLFileKey)) },
-			UpgradeSettings: n.listKeptSettings, RestoreUpgradeSettings: n.restoreKeptSettings,
+			UpgradeSettings: n.listUpgradeSettings, RestoreUpgradeSettings: n.addUpgradeSettings,
 			MemoryRoom: n.memory.RoomWhenEmpty, CopiesBytes: n.copiesBytes, ProgressLog: n.logging.always,
 		}),
 	}

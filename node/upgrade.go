@@ -3,7 +3,6 @@ package node
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
-	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -82,46 +80,6 @@ func (n *Node) keepEarlierResults() (persist func() error) {
 		maps.Copy(kept, directoryOf(base).Settings())
 		return upgrade.StoreSettings(n.data.path, kept)
 	}
-}
-
-// listKeptSettings returns the settings of plugins that keepEarlierResults has stored, and that the operator has not replaced.
-func (n *Node) listKeptSettings() map[string]string {
-	base := n.LoadedConfig()
-	stored, kept := directoryOf(base).Settings(), map[string]string{}
-	for _, v := range base.KeptValues() {
-		if value, ok := stored[v.Key]; ok && v.Row.Plugin != "" {
-			kept[v.Key] = value
-		}
-	}
-	return kept
-}
-
-// restoreKeptSettings adds the result of listKeptSettings from a backup to the settings of the data directory, and applies it.
-func (n *Node) restoreKeptSettings(ctx context.Context, restored map[string]string) (notes []string, err error) {
-	if len(restored) == 0 {
-		return nil, nil
-	}
-	err = n.plugins.Reconfigure(ctx, func(refresh plugins.Refresh) error {
-		old := n.LoadedConfig()
-		own, all := directoryOf(old).Settings(), maps.Clone(restored)
-		maps.Copy(all, own)
-		if err := upgrade.StoreSettings(n.data.path, all); err != nil {
-			return n.data.unusable(err)
-		}
-		base := old.WithFallbacks(all, filepath.Join(n.data.path, upgrade.SettingsFile))
-		next, _ := n.layered(base, n.overrides()) // applying the restored metadata reports its invalid values
-		if err := n.apply(ctx, next, refresh); err != nil {
-			return err
-		}
-		n.conf.base.Store(base)
-		for _, v := range base.KeptValues() {
-			if _, isOwn := own[v.Key]; !isOwn {
-				notes = append(notes, fmt.Sprintf("node %s has got %s = %s, which an upgrade has stored on the original node", n.name, v.Key, v.Text))
-			}
-		}
-		return nil
-	})
-	return notes, err
 }
 
 // checkUpgrade prevents a first start after an upgrade that would drop messages, and logs which clients may be refused. It runs before

@@ -13,21 +13,21 @@ import (
 
 // Backup writes all metadata in the format that [Store.Restore] reads. The output includes the key to the API key
 // secrets, so protect it like the data directory.
-func (s *Store) Backup(w io.Writer) error {
-	v := s.View()
-	if err := v.s.checkSecrets(v.seal.key); err != nil {
-		return fmt.Errorf("cannot make a usable backup: %w; put the original file back, or delete what is named and create it again", err)
-	}
-	return s.backup(w, *v.s)
-}
+func (s *Store) Backup(w io.Writer) error { return s.BackupWithSettings(w, nil) }
 
-func (s *Store) backup(w io.Writer, st state) error {
-	out := newStreamWriter(w)
+func (s *Store) backup(w io.Writer, st state) error { return writeBackup(w, s.newBackupRecord(), st) }
+
+func (s *Store) newBackupRecord() backupRecord {
 	names := map[string]string{}
 	for _, m := range s.Members() {
 		names[m.ID] = m.Name
 	}
-	out.record(recBackup, backupRecord{Node: s.NodeID(), SealKey: s.dir.seal.Load().key, Time: time.Now().Unix(), Members: names})
+	return backupRecord{Node: s.NodeID(), SealKey: s.dir.seal.Load().key, Time: time.Now().Unix(), Members: names}
+}
+
+func writeBackup(w io.Writer, from backupRecord, st state) error {
+	out := newStreamWriter(w)
+	out.record(recBackup, from)
 	st.members, st.key, st.marks, st.homes = tree.Map[Member]{}, clusterKey{}, Liveness{}, nil // these describe the cluster, not its data
 	st.recent, st.recentAge = tree.Map[request]{}, tree.Map[string]{}
 	st.write(out)

@@ -117,6 +117,8 @@ type (
 		Time    int64  `json:"time"`
 		// Members has the names of the cluster's nodes by ID. Backups of earlier releases lack it.
 		Members map[string]string `json:"members,omitempty"`
+		// UpgradeSettings is missing in the backups of release 0.12.0 and earlier ones, which ignore it.
+		UpgradeSettings UpgradeSettings `json:"upgrade_settings,omitempty"`
 	}
 )
 

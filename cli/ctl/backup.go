@@ -182,8 +182,8 @@ func (d *downloadReader) Read(p []byte) (int, error) {
 	if err == nil || err == io.EOF {
 		return n, err
 	}
-	if i := bytes.LastIndex(d.tail, []byte(admin.AbortMarker)); i >= 0 {
-		d.cause = errors.New(Visible(clean(string(bytes.TrimSpace(d.tail[i+len(admin.AbortMarker):])))))
+	if _, cause, found := bytes.CutLast(d.tail, []byte(admin.AbortMarker)); found {
+		d.cause = errors.New(Visible(clean(string(bytes.TrimSpace(cause)))))
 		return n, d.cause
 	}
 	return n, fmt.Errorf("%w; the node's log may show the cause", err)
@@ -236,6 +236,7 @@ func (s *session) restoreCommand() *cobra.Command {
 		if err := s.promptForAdminPassword(cmd); err != nil {
 			return err
 		}
+		s.where.Warn = func(text string) { note(cmd, "warning: %s", text) }
 		if err := s.connect(); err != nil {
 			return err
 		}
@@ -243,11 +244,9 @@ func (s *session) restoreCommand() *cobra.Command {
 		case full && !metadataOnly:
 			return s.restoreEverything(cmd, name, file, &nodeapi.RestoreFullParams{Replace: &replace, ResumeBridges: &resumeBridges})
 		case full:
-			var metadata strings.Builder
-			if _, err := backup.Verify(file, &metadata); err != nil {
+			if file, err = backup.ExtractMetadata(file); err != nil {
 				return fmt.Errorf("cannot restore %s: %w", name, err)
 			}
-			file = strings.NewReader(metadata.String())
 		case resumeBridges:
 			return fmt.Errorf("%s is not a full backup, so --resume-bridges does not apply", name)
 		case replace:

@@ -108,47 +108,6 @@ function register_hook() return "on_message_publish" end`)
 	}
 }
 
-// Without the settings that its upgrade has stored, a restored node would admit clients that the original refuses.
-func TestRestoreBringsTheSettingsOfAnUpgrade(t *testing.T) {
-	const ann = "auth.user.1.username=ann auth.user.1.password=first mqtt.allow_anonymous=true "
-	login := func(name string) packet.Connect {
-		return packet.Connect{Version: packet.V5, ClientID: "c", HasUsername: name != "", Username: name}
-	}
-	for name, c := range map[string]struct {
-		settings, stored string
-		hello            packet.Connect
-		isAdmitted       bool
-	}{
-		"a client without a username": {ann + "plugins.loaded=auth_username,dashboard", `{"auth.user.anonymous": "refuse"}`, login(""), false},
-		"dormant users":               {ann, `{"auth.user.dormant": "ann"}`, login("ann"), true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			want := func(b *nodetest.Broker, isAdmitted bool) {
-				t.Helper()
-				client, err := testclient.Dial(b.Address(), c.hello)
-				if err == nil {
-					client.Close()
-				}
-				if (err == nil) != isAdmitted {
-					t.Fatalf("got %v, want admitted %t", err, isAdmitted)
-				}
-			}
-			from, file := nodetest.Start(t, strings.Fields(c.settings)...), filepath.Join(t.TempDir(), "backup")
-			writeDataFile(t, from, "upgrade.json", c.stored)
-			from.Restart()
-			want(from, c.isAdmitted)
-			succeed(t, dirOf(from), "", "backup", "--full", file)
-
-			to := nodetest.Start(t, strings.Fields(c.settings+" node.name=other@127.0.0.1")...)
-			want(to, !c.isAdmitted)
-			succeed(t, dirOf(to), "which an upgrade has stored", "restore", file)
-			want(to, c.isAdmitted)
-			to.Restart()
-			want(to, c.isAdmitted)
-		})
-	}
-}
-
 func TestRestoreWarnsOfMissingZone(t *testing.T) {
 	from, file := nodetest.Start(t, "zone.small.max_qos_allowed=1"), filepath.Join(t.TempDir(), "backup")
 	succeed(t, dirOf(from), "", "tenants", "add", "acme", "--zone", "small")

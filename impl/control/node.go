@@ -98,7 +98,7 @@ func allowedValues(k *config.Key) []string {
 func (h *handlers) Backup(ctx context.Context, _ api.BackupRequestObject) (api.BackupResponseObject, error) {
 	h.Latest(ctx)
 	var text bytes.Buffer
-	if err := h.o.Store().Backup(&text); err != nil {
+	if err := h.o.Services().Backups.WriteMetadata(ctx, &text); err != nil {
 		return api.Backup409JSONResponse{RefusedJSONResponse: refused(err)}, nil
 	}
 	return api.Backup200ApplicationoctetStreamResponse{Body: &text, ContentLength: int64(text.Len())}, nil
@@ -106,10 +106,8 @@ func (h *handlers) Backup(ctx context.Context, _ api.BackupRequestObject) (api.B
 
 // Restore implements restore.
 func (h *handlers) Restore(ctx context.Context, request api.RestoreRequestObject) (api.RestoreResponseObject, error) {
-	err := h.o.Store().Restore(request.Body)
-	if err == nil {
-		err = h.o.Services().Backups.ApplyRestored(ctx)
-	} else if errors.Is(err, raftstore.ErrNotLeader) {
+	err := h.o.Services().Backups.RestoreMetadata(ctx, request.Body)
+	if errors.Is(err, raftstore.ErrNotLeader) {
 		err = notLeaderError(h.o.Services().Cluster.Members()[h.o.Store().Leader()])
 	}
 	if err != nil {

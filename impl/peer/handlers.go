@@ -43,12 +43,14 @@ func (h *Handlers) Latest(ctx context.Context) {
 	}
 }
 
-// Failures is a middleware that encodes management errors as the node API specifies and marks stale responses.
+// Failures is a middleware that encodes management errors as the node API specifies, marks stale responses, and passes on warnings.
 func (h *Handlers) Failures(f api.StrictHandlerFunc, _ string) api.StrictHandlerFunc {
 	return func(c echo.Context, request any) (any, error) {
-		ctx, omitted := admin.WithAbsent(c.Request().Context())
+		outer := c.Request().Context()
+		ctx, omitted := admin.WithAbsent(outer)
 		c.SetRequest(c.Request().WithContext(ctx))
 		answer, err := f(c, request)
+		admin.WarnAll(outer, omitted.Warnings())
 		if omitted.Stale() {
 			c.Response().Header().Set(staleHeader, "true")
 		}

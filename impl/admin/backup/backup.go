@@ -1,5 +1,5 @@
-// Package backup makes and restores full backups of a running node or cluster. The node that receives the request
-// coordinates the others; DESIGN.md describes the procedure.
+// Package backup makes and restores the full backups and the metadata backups of a running node or cluster. The node that receives
+// the request coordinates the others; DESIGN.md describes the procedure.
 //
 // Most of its tests need a whole node, and are in conformance/features.
 package backup
@@ -28,7 +28,7 @@ type Options struct {
 	Refresh func(context.Context) (notes []string, err error)
 	// UpgradeSettings returns the settings in effect that an upgrade has stored in the data directory.
 	UpgradeSettings func() map[string]string
-	// RestoreUpgradeSettings persists and applies such settings, except for the keys that are set. The notes name those that it has added.
+	// RestoreUpgradeSettings persists such settings below the configuration, and Refresh applies them. The notes name those that it has added.
 	RestoreUpgradeSettings func(context.Context, map[string]string) (notes []string, err error)
 	// ACLFile returns the path and the text of the ACL file in effect. The path is "" if other rules apply.
 	ACLFile func() (path string, text []byte)
@@ -70,6 +70,7 @@ func New(o Options) *Service {
 	askStep.Answer(q, s.handleStep)
 	s.answerAccept(q)
 	s.answerApplyMetadata(q)
+	s.answerUpgradeSettings(q)
 	s.updateClientRejection()
 	return s
 }

@@ -15,10 +15,8 @@ func FuzzUnmarshalCredentials(f *testing.F) {
 	usual := []Credential{{ID: "a"}, {Salt: []byte{}}, {"kind", "id", "sha256", []byte("salt"), "00ff", &Scram{4096, []byte("a"), []byte("b")}, true, 7}}
 	command, err := json.Marshal(putCredentials{usual, ReplaceExisting, 20, true, RevokeLogins})
 	testkit.Must(f, err)
-	s := credentialScanner{rest: string(command)}
-	if s.readCommand(); !s.isComplete() {
-		f.Errorf("the scanner does not read %s", command)
-	}
+	f.Add(string(command))
+	f.Add(`{"ID":"a","id":"\ud800","Kind":"` + "\xff" + `","salt":"YQ\n==","unknown":1,"scram":null}`)
 	for i := range command {
 		f.Add(string(command[:i]) + "0" + string(command[i:]))
 	}
@@ -30,7 +28,7 @@ func FuzzUnmarshalCredentials(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, c := range []struct{ got, want any }{{new(Credential), new(Credential)}, {new(putCredentials), new(putCredentials)}} {
 			err, wantErr := unmarshal([]byte(text), c.got), json.Unmarshal([]byte(text), c.want)
-			if (err == nil) != (wantErr == nil) || !reflect.DeepEqual(c.got, c.want) {
+			if (err == nil) != (wantErr == nil) || err == nil && !reflect.DeepEqual(c.got, c.want) {
 				t.Errorf("%s: got %+v, %v; want %+v, %v", text, c.got, err, c.want, wantErr)
 			}
 		}

@@ -214,7 +214,7 @@ func (c *conformer) conform(v gjson.Result, schema *openapi3.Schema) any {
 		}
 		return items
 	case v.IsObject() && others != nil && others.Value.Type.Is(openapi3.TypeString):
-		fields := decodeValue(v, 0).(map[string]any)
+		fields := decodeValue(v).(map[string]any)
 		for name, field := range fields {
 			switch field.(type) {
 			case json.Number, bool: // as in user_properties
@@ -228,7 +228,7 @@ func (c *conformer) conform(v gjson.Result, schema *openapi3.Schema) any {
 		c.hasRawText = true
 		return json.RawMessage(v.Raw)
 	}
-	return decodeValue(v, 0)
+	return decodeValue(v)
 }
 
 // conformFields removes unknown fields unless the schema allows them, and those that are null or an empty string in the place of
@@ -236,10 +236,10 @@ func (c *conformer) conform(v gjson.Result, schema *openapi3.Schema) any {
 func (c *conformer) conformFields(v gjson.Result, schema *openapi3.Schema) map[string]any {
 	fields, keepsUnknown := map[string]any{}, schema.AdditionalProperties.Has != nil && *schema.AdditionalProperties.Has
 	for key, field := range v.ForEach {
-		name := decodeString(key)
+		name := decodeValue(key).(string)
 		switch p := schema.Properties[name]; {
 		case p == nil && keepsUnknown:
-			fields[name] = decodeValue(field, 0)
+			fields[name] = decodeValue(field)
 		case p == nil:
 			if schema.Extensions["x-strict"] == true && !slices.Contains([]string{"null", `""`, "[]"}, field.Raw) {
 				c.unknown = append(c.unknown, name)
@@ -255,4 +255,13 @@ func (c *conformer) conformFields(v gjson.Result, schema *openapi3.Schema) map[s
 
 func takesEmptyString(schema *openapi3.Schema) bool {
 	return schema.Type == nil || schema.Type.Is(openapi3.TypeString) && len(schema.Enum) == 0
+}
+
+// decodeValue returns a value that does not refer to the text. It leaves escapes to decodeJSON, because gjson loses the character after an
+// unpaired surrogate.
+func decodeValue(v gjson.Result) any {
+	if v.Type == gjson.String && !strings.Contains(v.Raw, `\`) {
+		return strings.Clone(v.Str)
+	}
+	return decodeJSON([]byte(v.Raw))
 }

@@ -3,12 +3,11 @@ package impl
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"io"
 	"net/http"
-	"strings"
 	"unicode/utf8"
-
-	"github.com/tidwall/gjson"
 )
 
 // A jsonBody is a request body that has been decoded. The checks of names, the validator and the generated code all use
@@ -68,49 +67,65 @@ func replaceInvalidUTF8(text []byte) []byte {
 	return bytes.Map(func(r rune) rune { return r }, text)
 }
 
-// decodeJSON decodes valid JSON in UTF-8. The result equals that of encoding/json with UseNumber, which takes three times as long.
-func decodeJSON(text []byte) any { return decodeValue(gjson.Parse(viewAsString(text)), 0) }
-
-// maxScans limits the depth to which gjson is used, because it scans the text of each level again.
-const maxScans = 8
-
-// decodeValue returns a value that does not refer to the text.
-func decodeValue(v gjson.Result, depth int) any {
-	switch {
-	case v.Type == gjson.String:
-		return decodeString(v)
-	case v.Type == gjson.Number:
-		return json.Number(strings.Clone(v.Raw))
-	case v.Type != gjson.JSON:
-		return v.Value()
-	case depth == maxScans:
-		var value any
-		decoder := json.NewDecoder(strings.NewReader(v.Raw))
-		decoder.UseNumber()
-		_ = decoder.Decode(&value) // the text is valid
-		return value
-	case v.IsArray():
-		list := []any{}
-		for _, item := range v.ForEach {
-			list = append(list, decodeValue(item, depth+1))
-		}
-		return list
-	}
-	object := map[string]any{}
-	for name, field := range v.ForEach {
-		object[decodeString(name)] = decodeValue(field, depth+1)
-	}
-	return object
+// decodeJSON decodes valid JSON. The result equals that of encoding/json with UseNumber, which takes three times as long.
+func decodeJSON(text []byte) any {
+	var v exactValue
+	_ = jsonv2.Unmarshal(text, &v, acceptedByV1) // the text is valid
+	return v.value
 }
 
-func decodeString(v gjson.Result) string {
-	switch hasEscapes := len(v.Str) != len(v.Raw)-2; {
-	case !hasEscapes:
-		return strings.Clone(v.Str)
-	case !strings.Contains(v.Raw, `\u`):
-		return v.Str
+var acceptedByV1 = jsonv2.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+
+// exactValue is any JSON value, with json.Number for numbers. Package json/v2 has no option for that, and a function in
+// WithUnmarshalers takes three times as long.
+type exactValue struct{ value any }
+
+// UnmarshalJSONFrom implements [jsonv2.UnmarshalerFrom].
+func (v *exactValue) UnmarshalJSONFrom(d *jsontext.Decoder) (err error) {
+	v.value, err = readValue(d)
+	return err
+}
+
+func readValue(d *jsontext.Decoder) (any, error) {
+	token, err := d.ReadToken()
+	switch token.Kind() {
+	case jsontext.KindString:
+		return token.String(), nil
+	case jsontext.KindNumber:
+		return json.Number(token.String()), nil
+	case jsontext.KindTrue, jsontext.KindFalse:
+		return token.Bool(), nil
+	case jsontext.KindBeginArray:
+		return readArray(d)
+	case jsontext.KindBeginObject:
+		return readObject(d)
 	}
-	var text string // gjson loses the character after an unpaired surrogate
-	_ = json.Unmarshal([]byte(v.Raw), &text)
-	return text
+	return nil, err
+}
+
+func readArray(d *jsontext.Decoder) ([]any, error) {
+	list := []any{}
+	for d.PeekKind() != jsontext.KindEndArray {
+		item, err := readValue(d)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, item)
+	}
+	_, err := d.ReadToken()
+	return list, err
+}
+
+func readObject(d *jsontext.Decoder) (map[string]any, error) {
+	object := map[string]any{}
+	for {
+		token, err := d.ReadToken()
+		if err != nil || token.Kind() == jsontext.KindEndObject {
+			return object, err
+		}
+		name := token.String() // the next read invalidates the token
+		if object[name], err = readValue(d); err != nil {
+			return nil, err
+		}
+	}
 }

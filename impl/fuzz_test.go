@@ -93,7 +93,7 @@ func FuzzDecodeJSON(f *testing.F) {
 		if decoder.UseNumber(); !json.Valid(text) || decoder.Decode(&want) != nil {
 			return
 		}
-		if got := decodeJSON(replaceInvalidUTF8(text)); !reflect.DeepEqual(got, want) {
+		if got := decodeJSON(text); !reflect.DeepEqual(got, want) {
 			t.Fatalf("%q: got %#v, want %#v", text, got, want)
 		}
 	})

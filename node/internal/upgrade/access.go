@@ -98,41 +98,42 @@ func checkUnmatchedTopics(a Access) error {
 	return nil
 }
 
-// findNewlyConfining returns the plugins under which a client without rows loses its topics, each with its key acl_nomatch. Release 0.11.0
-// and earlier ones allowed such a client every topic that no rule denied.
-func (a Access) findNewlyConfining() (plugins, keys []string) {
+// findNewlyConfining returns the plugins under which a client without rows loses its topics. Release 0.11.0 and earlier ones
+// allowed such a client every topic that no rule denied.
+func (a Access) findNewlyConfining() (plugins []string) {
 	wasOpen := a.Config.IsAuto(config.NoMatchKey) && !a.Rules.HasAllowRule() && !a.Rules.DecidesEverything()
 	if !a.isUpgrade() || !wasOpen || a.Config.IsTiebreaker() {
-		return nil, nil
+		return nil
 	}
 	for _, plugin := range a.Plugins {
-		if prefix := strings.Replace(plugin, "_", ".", 1); a.Config.ConfinesClientsWithoutRows(prefix) {
-			plugins, keys = append(plugins, plugin), append(keys, prefix+".acl_nomatch")
+		if a.Config.ConfinesClientsWithoutRows(keyPrefix(plugin)) {
+			plugins = append(plugins, plugin)
 		}
 	}
-	return plugins, keys
+	return plugins
 }
+
+// keyPrefix returns the common prefix of the keys of an authentication plugin, such as auth.mysql.
+func keyPrefix(plugin string) string { return strings.Replace(plugin, "_", ".", 1) }
 
 // adviseOnClientsWithoutRows concerns a stated auto. It may be the operator's choice, or a line that has meant per_client until now.
 func adviseOnClientsWithoutRows(a Access) (all []string) {
-	plugins, keys := a.findNewlyConfining()
-	for i, key := range keys {
-		if a.isStated(key) {
+	for _, plugin := range a.findNewlyConfining() {
+		if key := keyPrefix(plugin) + ".acl_nomatch"; a.isStated(key) {
 			all = append(all, fmt.Sprintf("with %s = auto, a client that has no access rules in the backend of %s may no longer use every topic: "+
-				"to keep the earlier behavior, set %[1]s = per_client", key, plugins[i]))
+				"to keep the earlier behavior, set %[1]s = per_client", key, plugin))
 		}
 	}
 	return all
 }
 
 func checkClientsWithoutRows(a Access) (err error) {
-	plugins, keys := a.findNewlyConfining()
-	for i, key := range keys {
-		if !a.isStated(key) {
+	for _, plugin := range a.findNewlyConfining() {
+		if key := keyPrefix(plugin) + ".acl_nomatch"; !a.isStated(key) {
 			earlier := strings.Replace(a.Config.String(key), "auto", "per_client", 1) // the defaults of the plugins differ
 			err = errors.Join(err, fmt.Errorf("a client that has no access rules in the backend of %s may no longer use every topic, and MQTT 3 cannot "+
 				"tell it that a message was denied. If each client has rules or is a superuser, start the node once with --set %[2]s=auto; "+
-				"to keep the earlier behavior, add %[2]s = %[3]s to the configuration", plugins[i], key, earlier))
+				"to keep the earlier behavior, add %[2]s = %[3]s to the configuration", plugin, key, earlier))
 		}
 	}
 	return err
@@ -148,7 +149,7 @@ func (a Access) findAllowRules() (sources []string) {
 	}
 	for _, plugin := range a.Plugins {
 		var mayAllow bool
-		switch prefix := strings.Replace(plugin, "_", ".", 1); plugin {
+		switch prefix := keyPrefix(plugin); plugin {
 		case "auth_mysql", "auth_pgsql":
 			mayAllow = a.Config.String(prefix+".acl_query") != "" && !a.isStated(prefix+".acl_nomatch")
 		case "auth_ldap":

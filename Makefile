@@ -14,7 +14,7 @@ unexport $(foreach name,$(filter LACEWING_%,$(.VARIABLES)),$(if $(findstring __,
 
 .PHONY: help help-all test-clusters test-timed test-compile race-core race-rest check-release
 .PHONY: test test-changed test-full test-all test-rest test-binary setup race race-all race-compile repeat check build lint lint-go lint-scripts lint-console
-.PHONY: lint-source lint-openapi api-compat api-baseline vuln fuzz conformance soak dist licences gen gen-check sdk
+.PHONY: lint-source lint-openapi api-compat api-baseline vuln fuzz conformance dist licences gen gen-check sdk
 
 # Tests spend much of their time waiting, so more of them run at once than there are CPUs. Vet belongs to lint. The linker
 # flag makes bcrypt cheap in the test binaries.
@@ -42,9 +42,9 @@ test test-changed test-full test-all test-rest test-clusters test-timed race rac
 test test-changed test-full test-all test-rest test-clusters test-timed race race-all gen: export GOGC = 400
 
 help:
-	@awk -f tools/help.awk Makefile
+	@awk -f tools/help.awk $(MAKEFILE_LIST)
 help-all:
-	@awk -v all=1 -f tools/help.awk Makefile
+	@awk -v all=1 -f tools/help.awk $(MAKEFILE_LIST)
 
 # TEST_BROKER_ID is explained in internal/testkit/build.go.
 BROKER_ID = TEST_BROKER_ID=$$(go tool buildid bin/test/lacewing)
@@ -236,46 +236,6 @@ conformance: setup
 cluster:
 	go run . ctl dev cluster $(CLUSTER_FLAGS)
 
-# soak runs the long fault tests: hundreds of crashes of single nodes and clusters, 200 node losses, a restart with a million
-# messages, and the mutation tests.
-soak:
-	conformance/soak.sh
-
-# soak-fleet runs 3,000 devices of two tenants against three nodes behind HAProxy for two hours. It has node and network faults,
-# while a third tenant fills its quota and the stores. It needs root for its network namespaces. SOAK_FLAGS are passed to the test.
-.PHONY: soak-fleet
-soak-fleet: setup
-	go mod download
-	PATH=$$PATH:/usr/sbin go test -tags integration -v -count=1 -timeout 0 ./conformance/fleet -duration 2h $(SOAK_FLAGS)
-
-# soak-kubernetes runs the Helm chart through upgrades, evictions and a restore. It uses the control plane of the release
-# KUBERNETES from conda-forge. It needs root for a network namespace of its own. SOAK_FLAGS are passed to the test.
-KUBERNETES ?= 1.33
-KUBERNETES_DIR ?= $(CURDIR)/bin/.conda/envs/kubernetes-$(KUBERNETES)
-.PHONY: soak-kubernetes
-soak-kubernetes:
-	test -d $(KUBERNETES_DIR) || micromamba create -y -q -p $(KUBERNETES_DIR) --override-channels -c conda-forge kubernetes-server=$(KUBERNETES) kubernetes-helm etcd
-	PATH=$$PATH:$(KUBERNETES_DIR)/bin:/usr/sbin go test -tags integration -vet=off -v -count=1 -timeout 1h -exec 'unshare --net' ./conformance/kubernetes \
-		-programs $(KUBERNETES_DIR)/bin $(SOAK_FLAGS)
-
-# soak-systemd tests the Debian package in QEMU: an installation, reloads, upgrades, a reboot and a power
-# loss. It needs root, qemu-system-x86 and debootstrap. SOAK_FLAGS are passed to the test.
-DEBIAN_DIR ?= $(CURDIR)/bin/debian
-.PHONY: soak-systemd
-soak-systemd:
-	test -f $(DEBIAN_DIR)/vmlinuz || conformance/systemd/machine.sh $(DEBIAN_DIR)
-	OUT=bin/soak-dist TARGETS=linux/amd64 tools/dist.sh
-	go test -tags integration -vet=off -v -count=1 -timeout 1h ./conformance/systemd -machine $(DEBIAN_DIR) \
-		-package $(CURDIR)/bin/soak-dist/*.deb $(SOAK_FLAGS)
-
-# soak-arm runs the binaries of the ARMv6 and arm64 packages through the quick start, which includes a crash. It needs qemu-user,
-# and root for a network namespace of its own.
-.PHONY: soak-arm
-soak-arm:
-	OUT=bin/soak-dist TARGETS='linux/arm linux/arm64' tools/dist.sh
-	unshare --net conformance/arm.sh bin/soak-dist/*_armhf.deb qemu-arm -cpu arm1176
-	unshare --net conformance/arm.sh bin/soak-dist/*_arm64.deb qemu-aarch64 -cpu cortex-a53
-
 # dist builds the release packages into dist/.
 dist:
 	tools/dist.sh
@@ -343,82 +303,4 @@ dashboard/node_modules/.setup-stamp: dashboard/package-lock.json
 console-check:
 	tools/unchanged.sh '$(MAKE) console' dashboard/dist
 
-.PHONY: bench bench-peers
-
-# bench runs the engine's Go benchmarks and reports allocations. BENCH is a pattern that selects them.
-BENCH ?= .
-bench:
-	go test -run '^$$' -bench '$(BENCH)' -benchmem ./engine/...
-
-# bench-durable compares the cost of a persisted acknowledgment with a plain write-and-sync loop on the same disk.
-# BENCH_FLAGS are passed to tools/clusterbench.
-.PHONY: bench-durable
-bench-durable:
-	go run ./tools/clusterbench -parts durable -dir "$(CURDIR)" -seconds 3 $(BENCH_FLAGS)
-
-# bench-cluster measures the throughput, the failover and the idle costs of a replicated cluster.
-# BENCH_FLAGS are passed to tools/clusterbench.
-.PHONY: bench-cluster
-bench-cluster:
-	go run ./tools/clusterbench $(BENCH_FLAGS)
-
-# bench-field measures single messages, a reconnect storm and a failover of a secured fleet. It needs HAProxy. BENCH_FLAGS are passed to
-# tools/clusterbench: -program and -baseline name two binaries to compare.
-.PHONY: bench-field
-bench-field:
-	PATH=$$PATH:/usr/sbin go run ./tools/clusterbench -parts fleet-storm,fleet-outage -rounds 1 $(BENCH_FLAGS)
-
-# bench-fleet measures a reconnect storm, and a start, a restart, a loss and a replacement of a node with DEVICES offline devices. It checks
-# their sessions and messages. BENCH_FLAGS are passed to tools/clusterbench: -baseline names a binary to compare with.
-DEVICES ?= 100000
-.PHONY: bench-fleet
-bench-fleet:
-	go run ./tools/clusterbench -parts fleet-enroll,fleet-start,fleet-restart,fleet-replace,fleet-storm -rounds 1 -devices $(DEVICES) $(BENCH_FLAGS)
-
-# bench-backlog measures queues on disk, and compares their rates with nats-server and RabbitMQ if they are installed.
-# It needs 25 GB of free disk space.
-# BENCH_FLAGS are passed to tools/clusterbench.
-.PHONY: bench-backlog
-bench-backlog:
-	go run ./tools/clusterbench -parts long-queue,queue-rates -nats "$$(command -v nats-server)" -rabbitmq "$$(command -v rabbitmq-server)" $(BENCH_FLAGS)
-
-# bench-streams measures streams, and compares their rates with nats-server and RabbitMQ if they are installed.
-# It needs 25 GB of free disk space.
-.PHONY: bench-streams
-bench-streams:
-	go run ./tools/clusterbench -parts stream-rates,long-stream -nats "$$(command -v nats-server)" -rabbitmq "$$(command -v rabbitmq-server)" $(BENCH_FLAGS)
-
-# bench-idle compares the size, memory and CPU time of an idle node with nats-server and mosquitto if they are installed.
-# It takes 90 seconds. BENCH_FLAGS are passed to tools/clusterbench.
-.PHONY: bench-idle
-bench-idle:
-	go run ./tools/clusterbench -parts idle -nats "$$(PATH=$$PATH:/usr/sbin command -v nats-server)" -mosquitto "$$(PATH=$$PATH:/usr/sbin command -v mosquitto)" $(BENCH_FLAGS)
-
-# bench-scaling measures the message rate and the CPU time per message of a node on 1, 2, 4 and more cores.
-# BENCH_FLAGS are passed to tools/clusterbench.
-.PHONY: bench-scaling
-bench-scaling:
-	go run ./tools/clusterbench -parts scaling $(BENCH_FLAGS)
-
-# bench-api measures the management API with up to a million rows, and how much listing slows down publishers. It also compares
-# searches, publishing, schemas and JSON in Lua with their references.
-.PHONY: bench-api
-bench-api:
-	go test -run '^$$' -bench '^Benchmark(API|PublishWhileListing|RatioOf.*)$$' -benchtime 300ms -timeout 20m -p 1 ./impl ./plugins/rules
-
-# bench-peers compares running brokers in alternating rounds: PEERS="name=host:port:pid ...".
-# BENCH_FLAGS (rounds, seconds, scenarios) are passed to tools/mqload/sidebyside.sh.
-bench-peers:
-	tools/mqload/sidebyside.sh $(BENCH_FLAGS) $(PEERS)
-
-# bench-replicated compares running clusters with persistent QoS 1 subscribers on a second node, in alternating rounds:
-# PEERS="name=host:port,host:port:pid,pid,pid ...".
-.PHONY: bench-replicated
-bench-replicated:
-	tools/mqload/sidebyside.sh -s 'persistent-q1 persistent-q1-w1' $(BENCH_FLAGS) $(PEERS)
-
-# bench-core runs the core scenarios and prints Markdown tables that compare the first of PEERS with each of the others.
-# It takes about 4 minutes per broker.
-.PHONY: bench-core
-bench-core:
-	tools/mqload/core.sh $(BENCH_FLAGS) $(PEERS)
+include tools/soak.mk tools/bench.mk

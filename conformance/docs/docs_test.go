@@ -271,7 +271,7 @@ func isCommandName(args []string) bool {
 
 // TestManualCommands checks that the commands and make targets in the manual exist.
 func TestManualCommands(t *testing.T) {
-	makefile := readText(t, "Makefile")
+	makefile := readText(t, "Makefile") + readText(t, "tools/soak.mk") + readText(t, "tools/bench.mk")
 	seen := 0
 	for _, p := range manualPages(t) {
 		for _, args := range p.commands() {

@@ -175,7 +175,7 @@ func sources(visit func(path string) error) error {
 	})
 }
 
-// Calling synctest.Test directly can crash the race detector. See testkit.Bubble.
+// A direct call of synctest.Test has no watchdog, reports a skipped test as passed, and is slower under the race detector. See testkit.Bubble.
 func TestBubblesGoThroughTestkit(t *testing.T) {
 	call := regexp.MustCompile(`synctest\.Test\(`)
 	var callers []string

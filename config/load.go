@@ -139,8 +139,8 @@ func keyPart(name string) string {
 
 // hasSameEnd reports whether name ends with the last level of key, and so not with a value.
 func hasSameEnd(name, key string) bool {
-	i := strings.LastIndexByte(key, '.')
-	return i >= 0 && strings.HasSuffix(name, key[i:])
+	_, last, found := strings.CutLast(key, ".")
+	return found && strings.HasSuffix(name, "."+last)
 }
 
 // put parses and records one value, or records why it cannot be used.

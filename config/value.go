@@ -395,9 +395,9 @@ func parseBytes(text string) (int64, error) {
 // bracketIPv6 converts EMQ's notation for an IPv6 listen address, such as :::1883 or ::1:1883, to [v6]:port. It returns
 // any other text unchanged.
 func bracketIPv6(text string) string {
-	if i := strings.LastIndexByte(text, ':'); i > 0 {
-		if a, err := netip.ParseAddr(text[:i]); err == nil && a.Is6() {
-			return net.JoinHostPort(text[:i], text[i+1:])
+	if host, port, found := strings.CutLast(text, ":"); found {
+		if a, err := netip.ParseAddr(host); err == nil && a.Is6() {
+			return net.JoinHostPort(host, port)
 		}
 	}
 	return text

@@ -100,8 +100,7 @@ func TestWatchdogStopsWhileAnEventLoopIsStuck(t *testing.T) {
 		go n.liveness.run(t.Context())
 		go n.feedWatchdog(supervisor, t.Context().Done())
 		fed := func() (fed bool) {
-			time.Sleep(40 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(40 * time.Second)
 			for {
 				if _, err := syscall.Read(socket, make([]byte, 64)); err != nil {
 					return fed

@@ -93,8 +93,7 @@ func TestHealth(t *testing.T) {
 		s, _, log := newBroker(t, []string{"auth.mysql.password=pa ss"}, Descriptor{Name: "auth_mysql", Default: true, New: func() Plugin { return p }})
 		seen := func(when string, away, alarms, logged int) string {
 			t.Helper()
-			time.Sleep(healthInterval + time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(healthInterval + time.Millisecond)
 			row, raised, text := s.List()[0], s.opt.Engine.Alarms().List(), log.take()
 			if !row.Active || !row.Health || len(row.Outages) != away || len(raised) != alarms || strings.Count(text, "\n") != logged {
 				t.Errorf("%s: got %d away, %d alarms and the lines %q, want %d, %d, %d", when, len(row.Outages), len(raised), text, away, alarms, logged)

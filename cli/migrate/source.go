@@ -81,8 +81,8 @@ func parseSource(name string) (*url.URL, error) {
 
 // hideLogin removes anything that could be a username and password from a source name that failed to parse.
 func hideLogin(name string) string {
-	if at := strings.LastIndexByte(name, '@'); at >= 0 && strings.Contains(name[:at], ":") {
-		return "..." + name[at:]
+	if login, rest, found := strings.CutLast(name, "@"); found && strings.Contains(login, ":") {
+		return "...@" + rest
 	}
 	return name
 }

@@ -50,8 +50,7 @@ func TestUnawaitedRecordsWaitForTheNextCommit(t *testing.T) {
 					t.Errorf("got %d commits and %d overdue bytes, want none", st.Commits-before.Commits, st.Staged-st.Committed)
 				}
 				c.act(d)
-				time.Sleep(c.within)
-				synctest.Wait()
+				synctest.Sleep(c.within)
 				if took := d.Stats().CommitTimes.Sum; took != 0 {
 					t.Errorf("%d µs of the deferral counts as latency", took)
 				}
@@ -112,8 +111,7 @@ func TestRecordsShareCommits(t *testing.T) {
 					if st := d.Stats(); st.Staged != st.Committed {
 						t.Fatalf("%d bytes count as overdue", st.Staged-st.Committed)
 					}
-					time.Sleep(c.interval)
-					synctest.Wait()
+					synctest.Sleep(c.interval)
 				}
 				if st := d.Stats(); st.Commits-before.Commits > c.mostCommits || st.CommitTimes.Sum != 0 {
 					t.Errorf("got %d commits with a latency of %d µs, want at most %d and none", st.Commits-before.Commits, st.CommitTimes.Sum, c.mostCommits)
@@ -135,8 +133,7 @@ func TestWaitsThatGatherNobodyEnd(t *testing.T) {
 					last = share(d, true)
 				}
 				for d.Committed() < last {
-					time.Sleep(testDelay)
-					synctest.Wait()
+					synctest.Sleep(testDelay)
 				}
 				time.Sleep(roundTrip)
 			}
@@ -162,8 +159,7 @@ func TestRandomArrivalsKeepSharing(t *testing.T) {
 		random, before := rand.New(rand.NewPCG(1, 1)), d.Stats().Commits
 		for range messages {
 			share(d, true)
-			time.Sleep(time.Duration(random.ExpFloat64() * float64(meanPause)))
-			synctest.Wait()
+			synctest.Sleep(time.Duration(random.ExpFloat64() * float64(meanPause)))
 		}
 		if commits := d.Stats().Commits - before; commits > messages/2 {
 			t.Errorf("got %d commits for %d messages, want at most half as many", commits, messages)
@@ -177,8 +173,7 @@ func TestLongDelayOutlastsTheLazyWrite(t *testing.T) {
 		before := d.Stats().Commits
 		for range 1000 {
 			d.WantShared(d.PutSession(1, &engine.StoredSession{ClientID: "c"}), 200*time.Millisecond, true)
-			time.Sleep(10 * time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(10 * time.Millisecond)
 		}
 		if commits := d.Stats().Commits - before; commits > 52 {
 			t.Errorf("got %d commits in ten seconds, want five per second", commits)

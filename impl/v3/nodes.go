@@ -186,7 +186,8 @@ func dotted(m admin.Metrics, names []string) gen.Metrics {
 		old := strings.ReplaceAll(name, ".", "/")
 		v, there := m[old]
 		if !there {
-			v = m[old[:strings.LastIndexByte(old, '/')]]
+			parent, _, _ := strings.CutLast(old, "/")
+			v = m[parent]
 		}
 		out[name] = v
 	}

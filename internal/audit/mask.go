@@ -42,8 +42,8 @@ func MaskText(text string) string {
 		if strings.Contains(rest, "@") { // what looks like the host may be the beginning of a password
 			return "://" + Stars
 		}
-		if i := strings.LastIndexByte(host, '@'); i >= 0 {
-			host = Stars + host[i:]
+		if _, address, found := strings.CutLast(host, "@"); found {
+			host = Stars + "@" + address
 		}
 		if len(rest) > 1 {
 			rest = rest[:1] + Stars

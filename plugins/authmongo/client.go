@@ -121,8 +121,8 @@ func displayName(server string) string {
 	if !ok {
 		return server
 	}
-	if i := strings.LastIndexByte(rest, '@'); i >= 0 {
-		rest = rest[i+1:]
+	if _, hosts, found := strings.CutLast(rest, "@"); found {
+		rest = hosts
 	}
 	host, _, _ := strings.Cut(rest, "/")
 	return scheme + "://" + host

@@ -102,11 +102,11 @@ func parseRedirect(err error, origin string) (target string, once bool) {
 	if len(words) != 3 || words[0] != "MOVED" && words[0] != "ASK" {
 		return "", false
 	}
-	colon := strings.LastIndexByte(words[2], ':') // an IPv6 address has no brackets
-	if colon < 0 {
+	host, port, found := strings.CutLast(words[2], ":") // an IPv6 address has no brackets
+	if !found {
 		return "", false
 	}
-	return nodeAddress(strings.Trim(words[2][:colon], "[]"), words[2][colon+1:], origin), words[0] == "ASK"
+	return nodeAddress(strings.Trim(host, "[]"), port, origin), words[0] == "ASK"
 }
 
 // nodeAddress returns the address of a node that the node at origin has named. A node that names no host means its own.

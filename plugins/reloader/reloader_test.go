@@ -78,8 +78,7 @@ func TestHalfWritten(t *testing.T) {
 				every := cfg.Duration("reloader.interval")
 				after := func(d time.Duration, want ...string) {
 					t.Helper()
-					time.Sleep(d)
-					synctest.Wait()
+					synctest.Sleep(d)
 					mu.Lock()
 					defer mu.Unlock()
 					if !slices.Equal(read, want) {

@@ -92,8 +92,7 @@ func TestLossyNetwork(t *testing.T) {
 							up.put(now, next)
 						}
 					}
-					time.Sleep(100 * time.Millisecond)
-					synctest.Wait()
+					synctest.Sleep(100 * time.Millisecond)
 				}
 				if !slices.Equal(s.heard, all) {
 					t.Fatalf("the device got %v, want %v", s.heard, all)

@@ -176,8 +176,7 @@ func TestAwayIsSaidOnce(t *testing.T) {
 			t.Errorf("after %d pushes: got %v, want one thing that is away after 5", pushes.Load(), got)
 		}
 		hangs.Store(true)
-		time.Sleep(15*time.Second + pushTimeout) // within the next push, and past its end
-		synctest.Wait()
+		synctest.Sleep(15*time.Second + pushTimeout) // within the next push, and past its end
 		if got := s.Health(); len(got) != 1 || !strings.Contains(got[0].Why.Error(), "deadline exceeded") {
 			t.Errorf("got %v, want a push that was given up", got)
 		}

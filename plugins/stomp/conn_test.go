@@ -150,8 +150,7 @@ func FuzzConnection(f *testing.F) {
 					break
 				}
 			}
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			if _, n := b.Engine.Sessions(0, 1); n != 0 {
 				t.Error("a session is left")
 			}

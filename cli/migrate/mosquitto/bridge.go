@@ -129,8 +129,8 @@ func (r *reader) bridgeVerification(b section, label, key string) {
 
 // bridgeAddress parses HOST or HOST:PORT. mosquitto writes an IPv6 host without brackets.
 func bridgeAddress(s string) string {
-	if i := strings.LastIndexByte(s, ':'); i >= 0 {
-		return net.JoinHostPort(strings.Trim(s[:i], "[]"), s[i+1:])
+	if host, port, found := strings.CutLast(s, ":"); found {
+		return net.JoinHostPort(strings.Trim(host, "[]"), port)
 	}
 	return s + ":1883"
 }

@@ -47,8 +47,7 @@ func TestMonitor(t *testing.T) {
 			return ids
 		}
 		raised := func(after time.Duration) []string {
-			time.Sleep(after)
-			synctest.Wait()
+			synctest.Sleep(after)
 			return standing()
 		}
 		for _, c := range []struct {

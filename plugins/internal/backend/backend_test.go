@@ -29,8 +29,7 @@ func TestServer(t *testing.T) {
 			t.Fatalf("got %v", h)
 		}
 		away.Store(false)
-		time.Sleep(retryInterval + 1)
-		synctest.Wait()
+		synctest.Sleep(retryInterval + 1)
 		if h := s.Health(); len(h) != 0 {
 			t.Fatalf("it is back: got %v", h)
 		}

@@ -85,8 +85,8 @@ func parseKeys(file []byte) (map[string][]byte, error) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
-		colon := strings.LastIndexByte(line, ':')
-		identity, written := strings.TrimSpace(line[:max(colon, 0)]), strings.TrimSpace(line[colon+1:])
+		identity, written, _ := strings.CutLast(line, ":")
+		identity, written = strings.TrimSpace(identity), strings.TrimSpace(written)
 		key := []byte(written)
 		if digits, ok := strings.CutPrefix(strings.ToLower(written), "0x"); ok {
 			if key, err = hex.DecodeString(digits); err != nil {

@@ -77,7 +77,7 @@ func execute(root *cobra.Command, args []string, stdout, stderr io.Writer) int {
 
 // rootCommand returns all commands. d is nil unless the program was invoked as mosquitto.
 func rootCommand(version string, stdout io.Writer, d *mosquitto.Deployment) *cobra.Command {
-	s := &starter{configFlags: configFlags{deployment: d}, version: version, stdout: stdout}
+	s := &starter{deployment: d, version: version, stdout: stdout}
 	root := &cobra.Command{
 		Use:   "lacewing",
 		Short: "Run and manage an MQTT broker",

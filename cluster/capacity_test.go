@@ -63,7 +63,7 @@ func TestFindShortages(t *testing.T) {
 
 func TestMemoryShortageNamesEveryNode(t *testing.T) {
 	node := func(name string, limitMB int64) nodeLoad {
-		return nodeLoad{name: name, PeerCapacity: api.PeerCapacity{MemoryLimit: limitMB << 20, MemoryUsed: 40 << 20, MemoryLoad: 24 << 20}}
+		return nodeLoad{name: name, MemoryLimit: limitMB << 20, MemoryUsed: 40 << 20, MemoryLoad: 24 << 20}
 	}
 	const want = "Without a, b and d would lack up to 10 MB of memory, so clients could be locked out. Raise the memory limit of b to 100 MB and of d to 100 MB "
 	if got := findShortages(node("a", 70), []nodeLoad{node("b", 70), node("c", 80), node("d", 75)}); len(got) != 1 || !strings.HasPrefix(got[0].Message, want) {

@@ -27,7 +27,7 @@ func TestMoveBatchesSurviveJSON(t *testing.T) {
 	if got := moveRequestsIn("n", carried(t, moveRequestsOut(requests))); !reflect.DeepEqual(got, requests) {
 		t.Errorf("requests: got %+v, want %+v", got, requests)
 	}
-	offers := []engine.MoveOffer{{Busy: true}, {}, {MoveState: engine.MoveState{Found: true, Seq: 9}}, {MoveState: engine.MoveState{Moved: "m"}}}
+	offers := []engine.MoveOffer{{Busy: true}, {}, {Found: true, Seq: 9}, {Moved: "m"}}
 	if got := moveOffersIn(carried(t, moveOffersOut(offers))); !reflect.DeepEqual(got, offers) {
 		t.Errorf("offers: got %+v, want %+v", got, offers)
 	}

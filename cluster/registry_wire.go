@@ -92,10 +92,10 @@ func moveStateIn(a api.PeerMoveState) engine.MoveState {
 	}
 	s.Username, s.HasUsername = textIn(a.Username)
 	for _, x := range a.Subscriptions {
-		sub := engine.StoredSubscription{Subscription: engine.Subscription{
+		sub := engine.StoredSubscription{
 			Filter: x.Filter, Share: x.Share, QoS: packet.QoS(x.Qos), NoLocal: x.NoLocal, RetainAsPublished: x.RetainAsPublished,
 			RetainHandling: byte(x.RetainHandling), ID: uint32(x.Id),
-		}}
+		}
 		sub.Given, sub.Owed = textIn(x.Given)
 		sub.Assigned, sub.Parts = x.Assigned, engine.NewParts(x.Parts)
 		s.Subscriptions = append(s.Subscriptions, sub)

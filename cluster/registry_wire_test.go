@@ -52,10 +52,10 @@ func TestHomesOnTheWire(t *testing.T) {
 	s := engine.MoveState{
 		Found: true, Moved: "n", Username: "u", HasUsername: true, CleanStart: true, CreatedAt: 5, Expiry: 1<<32 - 1, Seq: 1 << 40,
 		Subscriptions: []engine.StoredSubscription{
-			{Subscription: engine.Subscription{Filter: "f", Share: "s", QoS: 1, NoLocal: true, RetainAsPublished: true, RetainHandling: 2, ID: 1 << 27}},
-			{Subscription: engine.Subscription{Filter: "g/#"}, Owed: true},
-			{Subscription: engine.Subscription{Filter: "h/#"}, Owed: true, Given: "h/i"},
-			{Subscription: engine.Subscription{Filter: "+/w"}, Parts: engine.NewParts([]string{"a/w", "b/w"})},
+			{Filter: "f", Share: "s", QoS: 1, NoLocal: true, RetainAsPublished: true, RetainHandling: 2, ID: 1 << 27},
+			{Filter: "g/#", Owed: true},
+			{Filter: "h/#", Owed: true, Given: "h/i"},
+			{Filter: "+/w", Parts: engine.NewParts([]string{"a/w", "b/w"})},
 		},
 		Releases: []engine.StoredRelease{{ID: 65535, At: 8}},
 	}

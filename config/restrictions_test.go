@@ -45,7 +45,7 @@ func TestOnlyAStatementEndsARestriction(t *testing.T) {
 	build := func(text string) (*config.Config, config.Runtime) {
 		parts := append(strings.Split(text, "|"), "", "")
 		runtime := config.Runtime{Overrides: config.Overrides{Node: map[string]string{}}}
-		for _, pair := range strings.Fields(parts[2]) {
+		for pair := range strings.FieldsSeq(parts[2]) {
 			key, value, _ := strings.Cut(pair, "=")
 			if key[0] == '~' {
 				key, value = key[1:], config.Inherited(value)

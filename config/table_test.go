@@ -35,7 +35,7 @@ func TestExample(t *testing.T) {
 		t.Fatal(err)
 	}
 	var on []string
-	for _, line := range strings.Split(b.String(), "\n") {
+	for line := range strings.SplitSeq(b.String(), "\n") {
 		if rest, ok := strings.CutPrefix(line, "# "); ok && !strings.Contains(rest, "$") {
 			key, val, _ := strings.Cut(rest, " = ")
 			if val != "" {

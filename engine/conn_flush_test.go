@@ -23,7 +23,7 @@ func (h *hasty) Write(bufs [][]byte) (int, error) {
 // A wake-up that comes while a write is still on its way back is not lost.
 func TestWritableDuringWrite(t *testing.T) {
 	w := newWorld(t)
-	h := &hasty{client: client{t: t, w: w, v: packet.V311, b: w.e.NewBatch()}, other: w.e.NewBatch()}
+	h := &hasty{t: t, w: w, v: packet.V311, b: w.e.NewBatch(), other: w.e.NewBatch()}
 	c, err := w.l.Accept(ConnInfo{}, h)
 	if err != nil {
 		t.Fatal(err)

@@ -74,9 +74,7 @@ func TestStress(t *testing.T) {
 		}
 	}()
 	for d := range drivers {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			r := rand.New(rand.NewPCG(uint64(d), 7))
 			batch := w.e.NewBatch()
 			for range rounds {
@@ -117,7 +115,7 @@ func TestStress(t *testing.T) {
 				c.Closed(batch, nil)
 				batch.Flush()
 			}
-		}()
+		})
 	}
 	wg.Wait()
 	close(stop)

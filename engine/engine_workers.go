@@ -22,11 +22,9 @@ func (w *workers) start(f func()) bool {
 	if w.closed {
 		return false
 	}
-	w.wg.Add(1)
-	go func() {
-		defer w.wg.Done()
+	w.wg.Go(func() {
 		f()
-	}()
+	})
 	return true
 }
 

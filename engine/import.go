@@ -144,10 +144,10 @@ func (e *Engine) ensureSession(x *ImportedSession, claim Fence) (*Session, error
 }
 
 func (e *Engine) findOrCreateImported(b *Batch, x *ImportedSession, claim Fence) (*Session, error) {
-	seed := &sessionSeed{zone: e.zoneRef(importedZone), StoredSession: StoredSession{
+	seed := &sessionSeed{zone: e.zoneRef(importedZone),
 		ClientID: x.ClientID, Username: x.Username, HasUsername: x.Username != "", CreatedAt: b.wall(), Expiry: packet.SessionNeverExpires,
 		Fence: claim,
-	}}
+	}
 	if !x.Ends.IsZero() {
 		const century = 100 * 365 * 24 * time.Hour
 		seed.expireAt = b.now + int64(min(max(x.Ends.Sub(e.timeline.Time(b.now)), time.Second), century))

@@ -139,7 +139,7 @@ func (t *busyTopics) add(now int64, m *Message, weight int64) {
 		return
 	case len(t.list) < maxBusyTopics:
 		i = len(t.list)
-		t.list = append(t.list, busyTopic{BusyTopic: BusyTopic{Topic: m.Topic}})
+		t.list = append(t.list, busyTopic{Topic: m.Topic})
 	default:
 		for j := range t.list {
 			if t.list[j].Messages < t.list[i].Messages {
@@ -149,7 +149,7 @@ func (t *busyTopics) add(now int64, m *Message, weight int64) {
 		old := &t.list[i]
 		delete(t.places, old.Topic)
 		t.names -= len(old.Topic)
-		*old = busyTopic{BusyTopic: BusyTopic{Topic: m.Topic, Messages: old.Messages, Bytes: old.Bytes}, overcount: old.Messages}
+		*old = busyTopic{Topic: m.Topic, Messages: old.Messages, Bytes: old.Bytes, overcount: old.Messages}
 	}
 	x := &t.list[i]
 	if !known {

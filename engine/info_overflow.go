@@ -49,7 +49,7 @@ func (t *overflowTable) add(now int64, clientID string, n int, describe func() (
 		if t.byClient == nil {
 			t.byClient = map[string]*overflowEntry{}
 		}
-		x = &overflowEntry{Overflow: Overflow{ClientID: clientID}, firstAt: now}
+		x = &overflowEntry{ClientID: clientID, firstAt: now}
 		t.byClient[clientID] = x
 	}
 	if x.Dropped == 0 || now-x.describedAt >= int64(time.Second) {

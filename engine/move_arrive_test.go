@@ -13,7 +13,7 @@ func TestBehindInOrder(t *testing.T) {
 	c := w.connect(packet.V5, "c")
 	c.subscribe("a", 1)
 	s := w.e.sessionOf("c")
-	in := &arrival{nodeSet: nodeSet{nodes: []string{"old", "self"}, self: 1}, from: "old", token: "t"}
+	in := &arrival{nodes: []string{"old", "self"}, self: 1, from: "old", token: "t"}
 	in.committed.Store(true)
 	in.direct.Store(in.all())
 	s.moving.Store(&moving{in: in})

@@ -64,7 +64,7 @@ func newLiveCluster(b *testing.B, ctx context.Context, size int, batches bool) *
 }
 
 func (c *liveCluster) open(w, peer *world) *signaling {
-	o, s := engine.LinkOptions{Peer: peer.id, Epoch: "1"}, &signaling{strand: strand{w: w}, wrote: make(chan struct{}, 1)}
+	o, s := engine.LinkOptions{Peer: peer.id, Epoch: "1"}, &signaling{w: w, wrote: make(chan struct{}, 1)}
 	var err error
 	if s.c, err = w.e.OpenLink(o, engine.ConnInfo{}, s); err != nil {
 		c.b.Fatal(err)

@@ -265,10 +265,10 @@ func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveS
 			return nil, packet.QuotaExceeded
 		}
 	}
-	x := &sessionSeed{zone: a.zone, arrival: in, StoredSession: StoredSession{
+	x := &sessionSeed{zone: a.zone, arrival: in,
 		ClientID: a.clientID, CreatedAt: st.CreatedAt, Username: st.Username, HasUsername: st.HasUsername, CleanStart: st.CleanStart,
 		Zone: st.Zone, Expiry: st.Expiry, Seq: in.base, Will: st.Will, Subscriptions: st.Subscriptions, Releases: st.Releases,
-	}}
+	}
 	if x.zone == nil || st.Zone == importedZone {
 		x.zone = e.storedZone(st.Zone)
 	}

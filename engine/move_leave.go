@@ -415,7 +415,7 @@ func (a *arrival) pendingCuts(nodes []string) (out []string) {
 // depart turns s into a stub and forwards its deliveries, unless the move has to be refused. All publish locks are
 // held.
 func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (res MoveResult, at Position) {
-	out := &departure{nodeSet: nodeSet{nodes: r.Nodes}, to: r.To, token: r.Token, link: link}
+	out := &departure{nodes: r.Nodes, to: r.To, token: r.Token, link: link}
 	out.self, _ = slices.BinarySearch(out.nodes, self)
 	out.passed.Store(out.bit(""))
 	next := &moving{out: out}

@@ -36,7 +36,7 @@ func (w *world) send(topics ...string) {
 
 // The session comes from the store, and the node crashes again at every point of the takeover.
 func TestRestoredSessionDoesNotLeak(t *testing.T) {
-	for more := 0; more < 10; more++ {
+	for more := range 10 {
 		w := newWorld(t)
 		ann := w.connect(packet.V5, "id", user("ann"))
 		ann.say(sub("ann/#", 1), sub("news", 1))

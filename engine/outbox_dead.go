@@ -161,7 +161,7 @@ func (o *Outbox) removeFromPages(ctx context.Context, pages []*queue.PageCopy, u
 		case 0:
 			whole = append(whole, p)
 		default:
-			sp := selectedSpan{s: s, Span: queue.Span{Priority: p.Priority, Before: p.Of, Pages: []queue.PageCopy{*p}}}
+			sp := selectedSpan{s: s, Priority: p.Priority, Before: p.Of, Pages: []queue.PageCopy{*p}}
 			w.encode(&sp, []pageContent{{entries: rest}})
 			w.spans, removed = append(w.spans, sp), append(removed, len(all)-len(rest))
 		}

@@ -359,7 +359,7 @@ func (w *pageWriter) selectRuns(s *Session) (selected int64, complete bool) {
 	defer s.mu.Unlock()
 	complete = true
 	s.eachRun(func(part *queue.Lane, before *page, from, to int, _ int64) bool {
-		sp, bytes := selectedSpan{s: s, Span: queue.Span{Priority: part.Priority(), Before: before, KeepSlots: w.keepSlots}}, int64(0)
+		sp, bytes := selectedSpan{s: s, Priority: part.Priority(), Before: before, KeepSlots: w.keepSlots}, int64(0)
 		for i := from; i < to; i++ {
 			p := part.At(i)
 			size := int64(p.Msg.Size() + pagefile.EntryOverhead)
@@ -391,8 +391,7 @@ func (w *pageWriter) selectRuns(s *Session) (selected int64, complete bool) {
 func (w *pageWriter) mergeable(l *queue.Lane, last *page, entries int, bytes int64) (merged []queue.PageCopy) {
 	list := l.Pages()[:l.IndexOf(last)+1]
 	from, largest, shared := len(list), int64(0), true
-	for i := len(list) - 1; i >= 0; i-- {
-		p := list[i]
+	for i, p := range slices.Backward(list) {
 		bytes, largest = bytes+p.Size(), max(largest, p.Size())
 		entries, shared = entries+int(p.Count), shared && p.SharesMessages()
 		if !w.fitsPage(entries, bytes, shared) || p.Source.File == 0 || p.Fixed || p.Restored || p.Flags&queue.PageScreened != 0 || p != last && p.Following() > 0 {

@@ -109,7 +109,7 @@ func (x *backlogSearch) sift(ctx context.Context, pages []*queue.PageCopy, conte
 				part.others = append(part.others, entry)
 			}
 		}
-		sp := selectedSpan{s: x.holder, Span: queue.Span{Priority: p.Priority, Before: p.Of, Pages: []queue.PageCopy{*p}}}
+		sp := selectedSpan{s: x.holder, Priority: p.Priority, Before: p.Of, Pages: []queue.PageCopy{*p}}
 		if len(part.wanted) > 0 {
 			w.encode(&sp, []pageContent{{entries: part.others}})
 		}

@@ -394,7 +394,7 @@ func (s *Session) receiverOf(name, from string, isEligible func(*sub) bool) (to 
 		}
 		if isEcho := from == s.clientID && (u.NoLocal || s.policy().IgnoreLoopDeliver); !isEcho {
 			options.merge(u.delivery())
-			to = &sub{Subscription: Subscription{QoS: options.qos}, ids: options.ids}
+			to = &sub{QoS: options.qos, ids: options.ids}
 		}
 	}
 	return to

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -330,9 +331,7 @@ func TestPagedKeysKeepTheirOrder(t *testing.T) {
 					r.f.mu.Unlock()
 					synctest.Wait()
 				}
-				for name, n := range latest {
-					earlier[name] = n
-				}
+				maps.Copy(earlier, latest)
 			}
 			c.send(0, 400, 40, topics...)
 			for range 25 {

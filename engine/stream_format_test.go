@@ -19,7 +19,7 @@ func FuzzReplayFilter(f *testing.F) {
 			t.Fatalf("got %+v and %q", r, plain)
 		}
 		at := position{name: "s", stream: plain, offset: r.start.number, since: int64(r.start.period), gap: len(plain)%2 == 0}
-		if got := storedPosition(&StoredSubscription{Subscription: Subscription{Filter: filter}, Owed: true, Given: at.encode()}); got == nil || *got != at {
+		if got := storedPosition(&StoredSubscription{Filter: filter, Owed: true, Given: at.encode()}); got == nil || *got != at {
 			t.Fatalf("got %+v, want %+v", got, at)
 		}
 	})

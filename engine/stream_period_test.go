@@ -15,7 +15,7 @@ func longStream(t testing.TB, pages, slots int, at func(offset uint64) int64) *S
 		if offset := i + 1; i < uint64(pages) {
 			s.queue.PushPage(&page{Source: src, First: offset, Last: offset, Count: 1, Index: &pagefile.Index{Earliest: at(offset), Latest: at(offset)}})
 		} else {
-			s.queue.Push(0, slot{Seq: offset, QoS: 1, Msg: (&message.Ref{Message: Message{At: time.Unix(0, at(offset))}}).Ref()})
+			s.queue.Push(0, slot{Seq: offset, QoS: 1, Msg: (&message.Ref{At: time.Unix(0, at(offset))}).Ref()})
 		}
 	}
 	return s

@@ -111,7 +111,7 @@ func (c *scramClient) answer(server string) []byte {
 	var salt []byte
 	var nonce string
 	var rounds int
-	for _, f := range strings.Split(server, ",") {
+	for f := range strings.SplitSeq(server, ",") {
 		switch f[:2] {
 		case "r=":
 			nonce = f[2:]

@@ -69,7 +69,7 @@ func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
 	file, sum := "", sha256.New()
 	for _, f := range restrictionsFiles {
 		text, err := os.ReadFile(dir.file(f.name))
-		was := restrictionsRecord{Restrictions: config.Restrictions{Layer: f.layer}}
+		was := restrictionsRecord{Layer: f.layer}
 		if err == nil {
 			err = json.Unmarshal(text, &was)
 		}

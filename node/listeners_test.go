@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -32,9 +33,7 @@ func startLogged(t *testing.T, settings map[string]string) (*node.Node, *lines) 
 		"node.data_dir": filepath.Join(t.TempDir(), "data"), "cluster.listen": "off",
 		"management.listener.http": "off", "dashboard.listener.http": "off",
 	})
-	for k, v := range settings {
-		all[k] = v
-	}
+	maps.Copy(all, settings)
 	log := &lines{}
 	n, err := run(t, node.Options{Settings: all, Logger: slog.New(slog.NewTextHandler(log, nil))})
 	if err != nil {

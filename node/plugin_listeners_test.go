@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -120,9 +121,7 @@ func startGateways(t *testing.T, load bool, settings map[string]string) (*node.N
 		"node.data_dir": filepath.Join(t.TempDir(), "data"), "cluster.listen": "off",
 		"management.listener.http": "off", "stomp.listener": "127.0.0.1:0", "mqtt.sn.port": "127.0.0.1:0",
 	})
-	for k, v := range settings {
-		all[k] = v
-	}
+	maps.Copy(all, settings)
 	log := &lines{}
 	n, err := run(t, node.Options{Settings: all, Logger: slog.New(slog.NewTextHandler(log, nil)), Plugins: gateways(load)})
 	if err != nil {

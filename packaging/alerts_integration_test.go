@@ -86,7 +86,7 @@ var alertCases = []struct{ alert, series, values string }{
 
 // samples returns the number of samples in promtool's notation.
 func samples(values string) (n int) {
-	for _, v := range strings.Fields(values) {
+	for v := range strings.FieldsSeq(values) {
 		more := 0
 		if _, count, repeated := strings.Cut(v, "x"); repeated {
 			fmt.Sscan(count, &more)

@@ -145,7 +145,7 @@ func readImage(t *testing.T) (i image) {
 		}
 		return string(m[1])
 	}
-	for _, p := range strings.Fields(find(`^EXPOSE (.*)`)) {
+	for p := range strings.FieldsSeq(find(`^EXPOSE (.*)`)) {
 		n, _ := strconv.Atoi(p)
 		i.ports = append(i.ports, n)
 	}

@@ -3,6 +3,7 @@ package plugins
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"testing"
 
@@ -40,9 +41,7 @@ func TestListed(t *testing.T) {
 			t.Fatal(err)
 		}
 		states := &memory{base: cfg, now: cfg, active: map[string]bool{}}
-		for name, active := range tc.switched {
-			states.active[name] = active
-		}
+		maps.Copy(states.active, tc.switched)
 		var descriptors []Descriptor
 		for _, name := range all {
 			descriptors = append(descriptors, Descriptor{Name: name, Default: slices.Contains(byDefault, name), New: func() Plugin { return idle{} }})

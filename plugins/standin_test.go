@@ -123,7 +123,7 @@ func TestStandInForRules(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		ctx, fail, meanwhile := t.Context(), error(nil), func() {}
 		s, _, _ := newBroker(t, nil, Descriptor{Name: "auth_mysql", New: func() Plugin {
-			return &ruler{guard: guard{name: "auth_mysql", start: func() error { meanwhile(); return fail }}}
+			return &ruler{name: "auth_mysql", start: func() error { meanwhile(); return fail }}
 		}})
 		wantError(t, s.Load(ctx, "auth_mysql"), nil)
 		l, err := s.opt.Engine.AddListener(engine.ListenerOptions{Name: "test"})
@@ -174,7 +174,7 @@ func TestStandInForRulesOfPluginThatNeverRan(t *testing.T) {
 	broken := errors.New("broken")
 	s, states, _ := newBroker(t, nil, Descriptor{
 		Name: "auth_mysql", Keys: []config.Key{{Name: "auth.mysql.acl_fail_open"}},
-		New: func() Plugin { return &ruler{guard: guard{name: "auth_mysql", start: func() error { return broken }}} },
+		New: func() Plugin { return &ruler{name: "auth_mysql", start: func() error { return broken }} },
 	})
 	states.active["auth_mysql"] = true
 	wantError(t, s.Sync(t.Context()), broken)

@@ -128,7 +128,7 @@ func (s *Store) EditApplication(ctx context.Context, id string, edit func(*Appli
 		switch hasSameScope := slices.Equal(a.Roles, old.Roles) && slices.Equal(a.Topics, old.Topics); {
 		case a.IsScoped() && !hasSameScope:
 			scope := Application{ID: id, Roles: a.Roles, Topics: a.Topics}
-			return cmp.Or(s.putScope(ctx, putScope{createApplication: createApplication{App: scope}}), errReadAgain) // as in setRoleFirst
+			return cmp.Or(s.putScope(ctx, putScope{App: scope}), errReadAgain) // as in setRoleFirst
 		case !a.IsScoped() && a.Role != old.Role:
 			return s.setRoleFirst(ctx, setRole{App: true, Name: id, Role: a.Role})
 		}

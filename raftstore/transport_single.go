@@ -35,7 +35,7 @@ func (l *singleTransport) campaign(stopped <-chan struct{}) {
 
 // campaignRequest returns what a leader asks of its successor. Raft has no other way to start an election.
 func campaignRequest(self string) *raft.TimeoutNowRequest {
-	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: []byte(self)}}
+	return &raft.TimeoutNowRequest{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: []byte(self)}
 }
 
 func (l *singleTransport) Consumer() <-chan raft.RPC     { return l.calls }

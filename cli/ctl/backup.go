@@ -327,7 +327,7 @@ func (s *session) checkMetadataBackup(cmd *cobra.Command, name string, file io.R
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	return s.printSummary(cmd, backup.Summary{Manifest: backup.Manifest{Created: created}}.Describe(),
+	return s.printSummary(cmd, backup.Summary{Created: created}.Describe(),
 		"%s is intact: made at %s, with only the metadata", name, created.Format(time.RFC3339))
 }
 

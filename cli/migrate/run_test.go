@@ -43,7 +43,7 @@ func fleet(t testing.TB) *inventory.Inventory {
 			user("bob", plain("b")), user("cy", plain("c")),
 		},
 		Admins:       []inventory.Admin{{Name: "admin", Password: plain("brought")}, {Name: "lazy", Password: plain("public")}},
-		Applications: []inventory.Application{{Application: raftstore.Application{ID: "app", Status: true}, Secret: "s"}},
+		Applications: []inventory.Application{{ID: "app", Status: true, Secret: "s"}},
 		Bans:         []raftstore.Ban{{As: raftstore.BanClientID, Who: "rogue"}},
 		Retained:     []*engine.Message{message("r/1", "old"), message("r/2", "old"), message("r/3", "old")},
 		Sessions:     []inventory.Session{session("d1"), session("d2")},

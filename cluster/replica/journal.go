@@ -227,7 +227,7 @@ func (j *Journal) convert(home string) error {
 	if _, err := n.fs.List(n.copyDir(home)); err == nil {
 		return fmt.Errorf("this node has a copy of another journal with the home ID %s", home)
 	}
-	m := meta{identity: identity{Home: home, Group: randomID(), Copy: randomID()}}
+	m := meta{Home: home, Group: randomID(), Copy: randomID()}
 	m.Config = config{Voters: []uint64{m.Copy}, Nodes: map[uint64]string{m.Copy: n.o.Node}, Host: n.o.Node}
 	// The log starts after a first entry that no copy holds, so a new copy always begins with a snapshot.
 	first := store.Point{Index: 1, Term: 1}

@@ -121,7 +121,7 @@ func c4(t *testing.T, object, array *world) {
 func c5(t *testing.T, w, _ *world) {
 	d := w.connect(unique("c5"))
 	rows := w.v2.call(request{op: "lookup_session", path: map[string]string{"clientid": d.id}}).rows()
-	for _, name := range strings.Fields(`client_id clean_sess created_at
+	for name := range strings.FieldsSeq(`client_id clean_sess created_at
 		max_inflight inflight_queue message_queue message_dropped awaiting_rel awaiting_ack awaiting_comp
 		subscriptions inflight_len mqueue_len mqueue_dropped awaiting_rel_len deliver_msg enqueue_msg`) {
 		if _, ok := rows[0][name]; !ok {

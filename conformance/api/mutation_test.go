@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 )
@@ -66,9 +67,7 @@ func (m mutator) walk(at []string, v any, rebuild func(any) any, further bool) {
 func (m mutator) object(at []string, v map[string]any, rebuild func(any) any, further bool) {
 	with := func(key string, e any) map[string]any {
 		out := make(map[string]any, len(v)+1)
-		for k, old := range v {
-			out[k] = old
-		}
+		maps.Copy(out, v)
 		out[key] = e
 		return out
 	}

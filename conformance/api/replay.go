@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -202,9 +203,7 @@ func withValue(v any, at []string, value any) (any, error) {
 		return nil, err
 	}
 	out := make(map[string]any, len(m))
-	for k, e := range m {
-		out[k] = e
-	}
+	maps.Copy(out, m)
 	out[at[0]] = inner
 	return out, nil
 }

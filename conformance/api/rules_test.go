@@ -16,7 +16,7 @@ import (
 
 // The operations of the rule engine name no method of a service.
 func init() {
-	for _, op := range strings.Fields(`list_rules create_rule show_rule delete_rule list_actions show_action list_resources create_resource
+	for op := range strings.FieldsSeq(`list_rules create_rule show_rule delete_rule list_actions show_action list_resources create_resource
 		show_resource start_resource delete_resource get_resource_status list_resource_types show_resource_type list_resources_by_type list_events`) {
 		table = append(table, row{"", "", op, whole("ruleLife", ruleLife)})
 	}

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -140,9 +141,7 @@ func build(t *testing.T, size int, program string, pause time.Duration, more map
 		m.Settings["mqtt.allow_anonymous"] = "true" // the load comes from another host, and has no logins
 	}
 	all := map[string]string{"cluster.heartbeat": beat().String(), copiesKey: "1"}
-	for k, v := range more {
-		all[k] = v
-	}
+	maps.Copy(all, more)
 	if *logs != "" {
 		all["log.level"] = "debug"
 	}

@@ -49,7 +49,7 @@ func TestComposeFileOfEMQ(t *testing.T) {
 	files, _, _ = strings.Cut(files, "\n")
 	root := t.TempDir()
 	var env, mounted []string
-	for _, f := range strings.Split(files, ":") {
+	for f := range strings.SplitSeq(files, ":") {
 		mounted = append(mounted, root+f)
 	}
 	env = append(env, "LACEWING_EMQ_FILES="+strings.Join(mounted, string(os.PathListSeparator)))

@@ -36,7 +36,7 @@ type broker struct {
 }
 
 func newBroker(program, data string, more map[string]string) *broker {
-	b := &broker{Node: testkit.Node{Name: nodeName, Program: program, Dir: data, Settings: maps.Clone(settings)}}
+	b := &broker{Name: nodeName, Program: program, Dir: data, Settings: maps.Clone(settings)}
 	maps.Copy(b.Settings, more)
 	return b
 }

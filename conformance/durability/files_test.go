@@ -106,7 +106,7 @@ type installation struct {
 }
 
 func newInstallation(t *testing.T) *installation {
-	x := &installation{hoard: hoard{messages: 600, retained: 5}, backup: filepath.Join(t.TempDir(), "backup")}
+	x := &installation{messages: 600, retained: 5, backup: filepath.Join(t.TempDir(), "backup")}
 	x.broker = newBroker(command(t), filepath.Join(t.TempDir(), "data"), map[string]string{
 		"cluster.listen": testkit.Address(t), "listener.ssl.external": "127.0.0.1:0", "store.queue_memory": "128KB", "history.enabled": "true",
 	})

@@ -59,7 +59,7 @@ func (x *installation) withFault(t *testing.T, fault readFault, use func()) {
 	testkit.Must(t, err)
 	x.Dir = t.TempDir()
 	server, err := fs.Mount(x.Dir, &faultyNode{LoopbackNode: root.(*fs.LoopbackNode), fault: fault}, &fs.Options{
-		MountOptions: fuse.MountOptions{DirectMountStrict: true, DisabledCapabilities: fuse.CAP_PASSTHROUGH},
+		DirectMountStrict: true, DisabledCapabilities: fuse.CAP_PASSTHROUGH,
 	})
 	testkit.Must(t, err)
 	defer func() {

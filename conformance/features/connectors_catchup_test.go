@@ -398,7 +398,7 @@ func TestFullTopic(t *testing.T) {
 func TestRetriesFollowRateLimit(t *testing.T) {
 	t.Parallel()
 	const rows = 30
-	m := &model{behavior: behavior{spacing: 200 * time.Millisecond}, stored: map[string]bool{}}
+	m := &model{spacing: 200 * time.Millisecond, stored: map[string]bool{}}
 	settings, _ := httpKind("", false, http.StatusTooManyRequests, 0, func(url string) []string { return sinkSettings("type=http", "url="+url) }).open(t, m)
 	b := start(t, settings...)
 	pump := connect(t, b.Address(), "pump")

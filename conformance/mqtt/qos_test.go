@@ -17,7 +17,7 @@ func TestAcksEchoPacketID(t *testing.T) {
 			c, topic := shared(t).connect(t, wire.Session{V: v}), unique()
 			c.subscribe(topic, 0)
 			for _, id := range []uint16{1, 2, 255, 256, 32768, 65535} {
-				for qos := byte(0); qos < 3; qos++ {
+				for qos := range byte(3) {
 					// publish compares the identifiers of PUBACK, PUBREC and PUBCOMP.
 					if ack := c.publish(wire.Publish{Topic: topic, Payload: "x", QoS: qos, ID: id}); ack != nil && ack.Code != 0 {
 						t.Errorf("QoS %d: got %s, want code 0", qos, ack)

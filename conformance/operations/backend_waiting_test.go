@@ -26,7 +26,7 @@ func createReadings(n *clustertest.Node) {
 }
 
 func publishReadings(n *clustertest.Node, payloads string) {
-	for _, payload := range strings.Fields(payloads) {
+	for payload := range strings.FieldsSeq(payloads) {
 		n.MustCall("POST", lacewingAPI+"publish", map[string]any{"topic": "cp/pump/reading", "payload": payload, "qos": 1})
 	}
 }

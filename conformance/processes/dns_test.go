@@ -103,7 +103,7 @@ func nameServer(t *testing.T, ports []string) string {
 			m.Response, m.Authoritative, m.Additionals = true, true, nil
 			q := m.Questions[0]
 			head := dnsmessage.ResourceHeader{Name: q.Name, Class: dnsmessage.ClassINET, TTL: 1, Type: q.Type}
-			host := strings.SplitN(q.Name.String(), ".", 2)[0]
+			host, _, _ := strings.Cut(q.Name.String(), ".")
 			switch {
 			case q.Type == dnsmessage.TypeSRV:
 				for i, p := range ports {

@@ -104,7 +104,7 @@ func (c *customer) checkCommands(m *machine) {
 			w.t.Fatalf("%s refuses device %d, or has no session for it: %v", m, device, err)
 		}
 		defer conn.Close()
-		for next := 0; next < n; next++ {
+		for next := range n {
 			p, err := conn.Await(ctx)
 			if err != nil || strings.TrimSpace(string(p.Payload)) != strconv.Itoa(next) {
 				w.t.Fatalf("device %d lacks command %d of %d: %v", device, next, n, err)

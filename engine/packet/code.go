@@ -181,8 +181,7 @@ func CodeOf(err error) ReasonCode {
 	case ReasonCode:
 		return e
 	}
-	var c ReasonCode
-	if errors.As(err, &c) {
+	if c, ok := errors.AsType[ReasonCode](err); ok {
 		return c
 	}
 	return UnspecifiedError

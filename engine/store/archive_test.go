@@ -25,9 +25,9 @@ func archiveItems() []engine.BackupItem {
 		{Kind: engine.BackupSession, Session: &engine.StoredSession{
 			ClientID: "c", Zone: "external", Expiry: 60, ExpireAt: 5, Seq: 9, Will: &engine.StoredWill{Message: *m, Delay: 3}, WillAt: 2,
 			Subscriptions: []engine.StoredSubscription{
-				{Subscription: engine.Subscription{Filter: "a/#", Share: "g", QoS: 1, ID: 7}},
-				{Subscription: engine.Subscription{Filter: "b/+"}, Owed: true, Given: "b/1"},
-				{Subscription: engine.Subscription{Filter: "c/#"}, Parts: engine.NewParts([]string{"c/1", "c/2/#"})},
+				{Filter: "a/#", Share: "g", QoS: 1, ID: 7},
+				{Filter: "b/+", Owed: true, Given: "b/1"},
+				{Filter: "c/#", Parts: engine.NewParts([]string{"c/1", "c/2/#"})},
 			},
 		}},
 		{Kind: engine.BackupDelivery, Sent: true, Delivery: engine.StoredDelivery{Seq: 7, QoS: 2, Recorded: true}},

@@ -151,7 +151,7 @@ func benchLoad(b *testing.B, sessions uint64) {
 	payload := make([]byte, 64)
 	for i := range sessions {
 		d.PutSession(i+1, &engine.StoredSession{ClientID: fmt.Sprint("client", i), Zone: "external", Expiry: 3600, CreatedAt: 1})
-		d.PutSubscription(i+1, &engine.StoredSubscription{Subscription: engine.Subscription{Filter: fmt.Sprint("topic/", i), QoS: 1}})
+		d.PutSubscription(i+1, &engine.StoredSubscription{Filter: fmt.Sprint("topic/", i), QoS: 1})
 	}
 	for k := range uint64(each) {
 		for i := range sessions {

@@ -112,7 +112,7 @@ func TestSubscriptions(t *testing.T) {
 	var s subscriptions
 	want := map[string]uint32{}
 	for i := range uint32(3000) {
-		x := engine.StoredSubscription{Subscription: engine.Subscription{Filter: string(rune('a' + random.IntN(20))), ID: i}}
+		x := engine.StoredSubscription{Filter: string(rune('a' + random.IntN(20))), ID: i}
 		if random.IntN(2+int(i/1000)) == 0 {
 			s.put(x)
 			want[x.Name()] = i

@@ -120,8 +120,7 @@ type deliveries struct {
 
 // find returns the delivery with the given sequence number, even if it is dead, or nil.
 func (d *deliveries) find(seq uint64) *delivery {
-	for i := len(d.runs) - 1; i >= 0; i-- {
-		run := d.runs[i]
+	for _, run := range slices.Backward(d.runs) {
 		if seq < run[0].seq || seq > run[len(run)-1].seq {
 			continue
 		}

@@ -38,7 +38,7 @@ func (l *replay) result() *engine.StoredParts {
 // left out, with everything that refers to them. Each piece is released once it has been fetched.
 func (l *replay) handOver() *engine.StoredParts {
 	l.rollBackOpen()
-	out := &engine.StoredParts{Stored: engine.Stored{LastSession: l.lastSession, LastMessage: l.lastMessage, Orderly: l.orderly, Pages: l.pages.take()}}
+	out := &engine.StoredParts{LastSession: l.lastSession, LastMessage: l.lastMessage, Orderly: l.orderly, Pages: l.pages.take()}
 	f := &fetcher{names: new(interner)}
 	r := &sessionReader{list: make([]*session, 0, l.sessions.len)}
 	r.fetcher, r.queue, out.Reader = f, r.each, r

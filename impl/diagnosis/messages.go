@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -89,9 +90,7 @@ func (m *Monitor) Messages(ctx context.Context, filter, cursor string) (api.Watc
 		return api.WatchedMessages{}, err
 	}
 	out, next := api.WatchedMessages{Items: []api.StoredMessage{}}, map[string]watchPosition{}
-	for node, at := range after { // a node that did not respond keeps its position
-		next[node] = at
-	}
+	maps.Copy(next, after) // a node that did not respond keeps its position
 	for _, of := range all {
 		out.Items = append(out.Items, of.Value.Items...)
 		out.Missed += of.Value.Missed

@@ -25,11 +25,11 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (nodeReport, error) {
 		return nodeReport{}, err
 	}
 	store, fault := m.o.Engine.StoreStats()
-	s := nodeReport{NodeState: api.NodeState{
+	s := nodeReport{
 		Node: m.o.Node, Running: true, Release: conv.NonZero(info.Release), Uptime: new(int64(info.Uptime.Seconds())), Clients: new(int64(info.Clients)),
 		Sessions: new(m.o.Engine.Stats().Sessions.Count), Durability: conv.NonZero(api.NodeStateDurability(store.Durability)), DiskUsed: new(store.Bytes),
 		DiskPages: new(store.PageBytes), DiskReserved: new(store.Reserved), MemoryLimit: conv.NonZero(m.o.MemoryLimit),
-	}}
+	}
 	s.AboutToDrain = m.drainRequests.Load() > 0 // read first, because the drain starts before its request ends
 	s.State, s.Tiebreaker, s.StoreLimit = new(string(m.o.Status().State)), m.o.IsTiebreaker, store.MaxBytes
 	if m.o.CopiesBytes != nil {

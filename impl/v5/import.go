@@ -25,8 +25,8 @@ func (h *Handlers) ImportUsers(ctx context.Context, r gen.ImportUsersRequestObje
 	if err != nil {
 		return nil, err
 	}
-	options := access.ImportOptions{Existing: api.ExistingUserReplace}
-	options.EMQXField = userfile.PasswordField
+	options := access.ImportOptions{Existing: api.ExistingUserReplace,
+		EMQXField: userfile.PasswordField}
 	if p := r.Params; p.Type != "plain" {
 		translated := h.admin.Cluster.Config().Translation().UserHashes
 		scheme := conv.Deref(translated)

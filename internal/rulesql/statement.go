@@ -83,7 +83,7 @@ func Compile(sql string, d Dialect) (s *Statement, err error) {
 			panic(r)
 		}
 	}()
-	p := &parser{lexer: lexer{text: sql}, s: &Statement{Dialect: d}}
+	p := &parser{text: sql, s: &Statement{Dialect: d}}
 	p.next()
 	p.statement()
 	return p.s, nil

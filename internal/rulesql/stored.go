@@ -50,8 +50,8 @@ func appendCounted(dst []byte, s string) []byte {
 // ParseStored reads the result of [Row.AppendStored]. The row does not refer to data.
 func ParseStored(data []byte) (Row, error) {
 	r := storedReader{data: data, text: string(data)}
-	row := Row{UndefinedAsText: r.uvarint() != 0}
-	row.Value = r.value()
+	row := Row{UndefinedAsText: r.uvarint() != 0,
+		Value: r.value()}
 	if r.bad || r.at != len(data) || row.Kind() == encoded {
 		return Row{}, errors.New("the stored row is damaged")
 	}

@@ -167,7 +167,7 @@ func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Cod
 		return nil, 0, out.Bytes(), fmt.Errorf("%w: %w%s", ErrRequest, err, advice(err, request, o))
 	}
 	if o.Messages {
-		return &messageCodec{codec: codec{maxFrame: o.MaxFrame, text: true}}, used, out.Bytes(), nil
+		return &messageCodec{maxFrame: o.MaxFrame, text: true}, used, out.Bytes(), nil
 	}
 	return &codec{maxFrame: o.MaxFrame}, used, out.Bytes(), nil
 }

@@ -290,7 +290,7 @@ func TestSentinel(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := testkit.Port(t)
-	sentinel := &server{dialer: dialer{password: "two"}, address: fmt.Sprint("127.0.0.1:", at)}
+	sentinel := &server{password: "two", address: fmt.Sprint("127.0.0.1:", at)}
 	sentinel.Process = servertest.Run(t, sentinel.ping, testkit.Program(t, "redis-server"), file, "--sentinel", "--port", fmt.Sprint(at), "--bind", "127.0.0.1")
 
 	master.hash(t, "mqtt_user:ann", "password", "p")

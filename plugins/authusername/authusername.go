@@ -28,7 +28,7 @@ func Descriptor() plugins.Descriptor {
 			Name: "auth.user.trust_certificates", Type: config.Flag, Default: "off", Plugin: Kind,
 			Doc: "Whether a client whose username is the common name or subject of its verified certificate may skip this plugin's password check. Such a client is passed to the next plugin, and finally to allow_anonymous of its zone.",
 		}),
-		New: func() plugins.Plugin { return &authUsername{Plugin: credential.Plugin{Table: table}} },
+		New: func() plugins.Plugin { return &authUsername{Table: table} },
 	}
 }
 

@@ -93,7 +93,7 @@ func (e *exchange) lookUp(sent string) (xdgscram.StoredCredentials, error) {
 	e.find(user)
 	keys := e.credential.Scram
 	return xdgscram.StoredCredentials{
-		KeyFactors: xdgscram.KeyFactors{Salt: string(e.credential.Salt), Iters: keys.Iterations}, StoredKey: keys.StoredKey, ServerKey: keys.ServerKey,
+		Salt: string(e.credential.Salt), Iters: keys.Iterations, StoredKey: keys.StoredKey, ServerKey: keys.ServerKey,
 	}, nil
 }
 

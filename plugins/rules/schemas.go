@@ -106,7 +106,7 @@ func (s *ruleSet) loadSchemas(old *ruleSet, view raftstore.View) {
 	for name, text := range view.SchemaEntries(raftstore.KindSchema) {
 		n := old.schemas[name]
 		if n == nil || n.stored != text {
-			n = &namedSchema{Schema: Schema{Name: name}, stored: text}
+			n = &namedSchema{Name: name, stored: text}
 			if n.broken = json.Unmarshal([]byte(text), &n.Schema); n.broken == nil {
 				n.compiled, n.broken = n.Compile()
 			}

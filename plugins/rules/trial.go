@@ -234,7 +234,7 @@ type sampleInput struct {
 }
 
 func (e *Engine) newSample(s *rulesql.Statement, text []byte) (*sampleInput, error) {
-	in := &sampleInput{input: input{e: e, event: slices.Min(s.Events), at: time.Now(), conn: noConnection, rule: "test"}, given: object()}
+	in := &sampleInput{e: e, event: slices.Min(s.Events), at: time.Now(), conn: noConnection, rule: "test", given: object()}
 	if len(text) > 0 {
 		in.given, _ = rulesql.ParseJSON(string(text)) // undefined after an error
 	}

@@ -106,7 +106,7 @@ func (c *validationCounters) countFailure(m *engine.Message, reason string) {
 func (s *ruleSet) loadChecks(old *ruleSet, view raftstore.View) {
 	byName := map[string]*check{}
 	for name, text := range view.SchemaEntries(raftstore.KindValidation) {
-		c := &check{Validation: Validation{Name: name}}
+		c := &check{Name: name}
 		c.broken = json.Unmarshal([]byte(text), &c.Validation)
 		byName[name] = c
 	}

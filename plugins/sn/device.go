@@ -113,7 +113,7 @@ func (d *device) handleEnginePacket() bool {
 		d.enqueue(delivery{message: m, topic: string(p.Topic), expiry: plugins.ExpiryOf(p)})
 	case *packet.Ack:
 		if p.Kind == packet.TypePubrel {
-			d.enqueue(delivery{message: message{kind: pubrel, qos: 2, id: p.PacketID}})
+			d.enqueue(delivery{kind: pubrel, qos: 2, id: p.PacketID})
 		} else {
 			d.answer(p.Kind, p.PacketID, p.Code)
 		}

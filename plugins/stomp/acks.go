@@ -128,7 +128,7 @@ func (t *subscriptions) finish(d *delivery) {
 func (t *subscriptions) complete(id uint16) (due bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.due = append(t.due, outcome{Ack: packet.Ack{Kind: packet.TypePubcomp, PacketID: id}})
+	t.due = append(t.due, outcome{Kind: packet.TypePubcomp, PacketID: id})
 	return len(t.due) == 1
 }
 

@@ -156,7 +156,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) (int, error) {
 	defer context.AfterFunc(ctx, func() { fmt.Fprintln(errs, "contract: stopping after the current example has been undone") })()
 
 	report := api.Report{Base: o.base}
-	for _, version := range strings.Fields(cmp.Or(o.version, "v2 v3")) {
+	for version := range strings.FieldsSeq(cmp.Or(o.version, "v2 v3")) {
 		results, err := o.replay(ctx, version)
 		if err != nil {
 			return exitTrouble, err

@@ -288,7 +288,7 @@ func main() {
 	ap, err := netip.ParseAddrPort(*addr)
 	check(err)
 	tg := target{name: *name, addr: ap, pids: pids, version: byte(*version), password: *password,
-		transportOptions: transportOptions{tls: *useTLS, ws: *useWS, path: *path}}
+		tls: *useTLS, ws: *useWS, path: *path}
 	if tg.name == "" {
 		tg.name = *addr
 	}

@@ -85,7 +85,7 @@ func TestSeqTracker(t *testing.T) {
 }
 
 func TestHistogram(t *testing.T) {
-	for v := uint64(0); v < 1<<20; v++ {
+	for v := range uint64(1 << 20) {
 		i := bucketOf(v)
 		if up := upper(i); up < v || i > 0 && upper(i-1) >= v || up > v+v/32 {
 			t.Fatalf("%d: bucket %d up to %d", v, i, up)

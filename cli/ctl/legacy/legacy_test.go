@@ -102,7 +102,7 @@ func TestLines(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got strings.Builder
-			for _, line := range strings.Split(string(golden), "\n") {
+			for line := range strings.SplitSeq(string(golden), "\n") {
 				command, is := strings.CutPrefix(line, "$ ")
 				if !is {
 					continue

@@ -123,7 +123,7 @@ func Parse(name string, data []byte) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	p := &parser{problems: problems{file: name}, budget: 2 * MaxSize}
+	p := &parser{file: name, budget: 2 * MaxSize}
 	f := &File{name: name}
 	if document := p.document(text); document != nil {
 		f.root = p.value(document, schema, "", false)

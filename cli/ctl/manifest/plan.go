@@ -108,7 +108,7 @@ func (f *File) Plan(ctx context.Context, n *apiclient.Node, o Options) (*Plan, e
 	if err != nil {
 		return nil, err
 	}
-	p := &planner{cluster: c, problems: problems{file: f.name}, Options: o, root: f.root, remain: map[string]map[string]bool{}, pluginLines: map[string]int{}}
+	p := &planner{cluster: c, file: f.name, Options: o, root: f.root, remain: map[string]map[string]bool{}, pluginLines: map[string]int{}}
 	if p.schemas, err = apiSchemas(); err != nil {
 		return nil, err
 	}

@@ -109,7 +109,7 @@ func (s *runtimeSettings) markRedundant(ctx context.Context, c *cluster) error {
 			values[findSetting(rows, name).Value] = true
 		}
 		if len(values) == 1 {
-			s.stored[name] = override{Override: api.Override{Scope: o.Scope}, isRedundant: true}
+			s.stored[name] = override{Scope: o.Scope, isRedundant: true}
 		}
 	}
 	return nil

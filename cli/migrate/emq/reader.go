@@ -53,8 +53,8 @@ type reader struct {
 
 func newReader(table *config.Table) *reader {
 	return &reader{
-		Inventory: inventory.Inventory{Settings: map[string]string{}, Files: map[string][]byte{}, Queues: map[string]inventory.Queue{}},
-		table:     table, now: time.Now(), rows: map[inventory.Row]*tally{}, seen: map[[2]string]bool{},
+		Settings: map[string]string{}, Files: map[string][]byte{}, Queues: map[string]inventory.Queue{},
+		table: table, now: time.Now(), rows: map[inventory.Row]*tally{}, seen: map[[2]string]bool{},
 		used: map[string]bool{}, entered: map[string]bool{}, plugins: pluginsOf(table),
 		origins: map[string]setting{}, logins: map[string]string{}, hints: map[string]string{},
 	}

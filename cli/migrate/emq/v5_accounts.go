@@ -233,7 +233,7 @@ func (v *reader5) readBootstrapKeys() {
 		}
 		parts = append(parts, "", "")
 		if role, known := roles5[parts[2]]; known {
-			v.addKey(name, inventory.Application{Application: raftstore.Application{ID: parts[0], Status: true}, Role: role, Secret: parts[1]})
+			v.addKey(name, inventory.Application{ID: parts[0], Status: true, Role: role, Secret: parts[1]})
 		} else {
 			v.count(inventory.Applications, name, 1, unknownRole)
 		}

@@ -66,7 +66,7 @@ func (r *reader) aclConf(anonymous bool) string {
 	for name, u := range p.users {
 		lists, names[name] = append(lists, u.read, u.write), true
 	}
-	w := ruleWriter{translator: translator{reader: r, roots: roots(lists...)}}
+	w := ruleWriter{reader: r, roots: roots(lists...)}
 	w.text.WriteString("%% Access rules migrated from mosquitto. The first matching rule applies.\n")
 	if p.hasControl { // a command would be acknowledged, and have no effect
 		w.text.WriteString("{deny, all, pubsub, [\"$CONTROL/#\"]}.\n")

@@ -56,7 +56,7 @@ func Apart() (code int, done bool) {
 func (d *Disk) Mount(dir string) (unmount func() error, err error) {
 	never := time.Duration(0)
 	server, err := fs.Mount(dir, &node{disk: d, inode: d.root}, &fs.Options{
-		MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "lossyfs", Name: "lossyfs", DisableXAttrs: true},
+		DirectMountStrict: true, FsName: "lossyfs", Name: "lossyfs", DisableXAttrs: true,
 		EntryTimeout: &never, AttrTimeout: &never, NegativeTimeout: &never,
 		RootStableAttr: &fs.StableAttr{Ino: d.root.ino},
 	})

@@ -33,7 +33,7 @@ func (s *SCRAM) First() string {
 // Final answers the server-first message.
 func (s *SCRAM) Final(challenge string) (string, error) {
 	field := map[string]string{}
-	for _, f := range strings.Split(challenge, ",") {
+	for f := range strings.SplitSeq(challenge, ",") {
 		if k, v, ok := strings.Cut(f, "="); ok {
 			field[k] = v
 		}

@@ -128,7 +128,7 @@ func ParseTransfer(name string) (d Transfer, ok bool) {
 	}
 	d.Seq, d.QoS, d.Retain = seq, packet.QoS(qos), retain == 1
 	if f[5] != "" {
-		for _, s := range strings.Split(f[5], ",") {
+		for s := range strings.SplitSeq(f[5], ",") {
 			id, err := strconv.ParseUint(s, 10, 32)
 			if err != nil {
 				return d, false

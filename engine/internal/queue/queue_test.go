@@ -16,7 +16,7 @@ func TestQueueEqualsList(t *testing.T) {
 		priority int
 	}
 	r := rand.New(rand.NewPCG(5, 6))
-	m := &message.Ref{Message: message.Message{Topic: "t", Payload: []byte("ab")}}
+	m := &message.Ref{Topic: "t", Payload: []byte("ab")}
 	groups := []*Group{nil, {}, {}}
 	for _, priorities := range []int{1, 4} {
 		var q Queue

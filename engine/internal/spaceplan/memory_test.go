@@ -11,7 +11,7 @@ var highMemory, criticalMemory = State{MemoryHigh: true}, State{MemoryHigh: true
 func addHolders(c *Census, group string, sizes ...int64) *Group {
 	g := c.ClientGroup(group)
 	for _, size := range sizes {
-		g.Holders = append(g.Holders, Holder{Footprint: Footprint{Memory: size}})
+		g.Holders = append(g.Holders, Holder{Memory: size})
 	}
 	return g
 }

@@ -118,7 +118,7 @@ func TestLargestQueuesPayForGrowth(t *testing.T) {
 
 func TestDeadLettersGiveWayToTheirQueue(t *testing.T) {
 	var planner Planner
-	queue, dead, client := &testQueue{}, &testQueue{}, &testQueue{Footprint: Footprint{Disk: testUsable / 4}}
+	queue, dead, client := &testQueue{}, &testQueue{}, &testQueue{Disk: testUsable / 4}
 	plan := func() *Group {
 		c := NewCensus()
 		c.ClientGroup("").Holders = []Holder{{Footprint: client.Footprint, Queue: client}}

@@ -129,7 +129,7 @@ func (p *Planner) quotaRoom(g *Group, now int64, next map[string]ceiling) (stop,
 	sum, withClean := sumOf(g.durable), g.Sum()
 	all := sum.Charged()
 	own := &Storage{
-		Holder:   fair.Holder{Size: all.Size - g.RetainedBytes, Fixed: all.Fixed - g.RetainedBytes},
+		Size: all.Size - g.RetainedBytes, Fixed: all.Fixed - g.RetainedBytes,
 		Clean:    withClean.Charged().Size - all.Size,
 		Retained: g.RetainedBytes,
 		Moved:    sum.Moved + q.HandedOver,

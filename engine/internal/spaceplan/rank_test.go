@@ -136,7 +136,7 @@ func newRankedStores(r *rand.Rand) (with, without *rankedStore) {
 		with.holders, without.holders = append(with.holders, new(h)), append(without.holders, new(h))
 	}
 	for range 1 + r.IntN(40) {
-		with.holders = append(with.holders, &rankedHolder{Footprint: Footprint{Clean: true}, kind: cleanQueue, group: clientGroup()})
+		with.holders = append(with.holders, &rankedHolder{Clean: true, kind: cleanQueue, group: clientGroup()})
 	}
 	return with, without
 }

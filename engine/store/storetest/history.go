@@ -124,7 +124,7 @@ func (h *history) change() {
 	case 16:
 		h.endRelease(n, uint16(h.draw("id", 4)))
 	case 17:
-		h.putOwed(n, engine.StoredSubscription{Subscription: engine.Subscription{Filter: fmt.Sprint("f", h.draw("filter", 4))}, Owed: true, Given: []string{"", "t"}[h.draw("given", 2)]})
+		h.putOwed(n, engine.StoredSubscription{Filter: fmt.Sprint("f", h.draw("filter", 4)), Owed: true, Given: []string{"", "t"}[h.draw("given", 2)]})
 	case 18:
 		if len(s.Subscriptions) > 0 && len(state.Retained) > 0 {
 			x := s.Subscriptions[h.draw("subscription", len(s.Subscriptions))]

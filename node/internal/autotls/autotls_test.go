@@ -138,7 +138,7 @@ func TestRecordFailure(t *testing.T) {
 		{asks(404, "soon"), time.Minute, false},
 		{&acme.AuthorizationError{}, time.Minute, false},
 	} {
-		p := progress{effort: effort{Order: &order{}}}
+		p := progress{Order: &order{}}
 		p.recordFailure(c.err, issued, time.Minute)
 		if wait := p.nextAttempt().Sub(issued); wait != c.wait || (p.Order != nil) != c.keeps {
 			t.Errorf("%v: got a wait of %v and the order %v", c.err, wait, p.Order)

@@ -56,7 +56,7 @@ func (s *Set) mqttListeners() []*mqttListener {
 
 // newMQTT returns a listener that has no socket yet, and the options for that socket.
 func (s *Set) newMQTT(cfg config.Listener) (l *mqttListener, opts transport.ListenOptions, err error) {
-	l = &mqttListener{clientListener: clientListener{name: Name(cfg)}, settings: cfg}
+	l = &mqttListener{name: Name(cfg), settings: cfg}
 	if err := cfg.CheckCertLogin(); err != nil {
 		return nil, opts, &startup.Error{What: "listener " + l.name, Err: err, Code: startup.ExitConfig}
 	}

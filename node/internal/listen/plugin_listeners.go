@@ -149,7 +149,7 @@ func (p *pluginSockets) ListenPacket(cfg *config.Config, s config.Socket) (plugi
 // newListener returns a listener that is not bound yet.
 func (p *pluginSockets) newListener(s config.Socket, settings config.Listener) *gatewayListener {
 	return &gatewayListener{
-		clientListener: clientListener{name: s.Protocol}, owner: p, closers: map[any]func(){},
+		name: s.Protocol, owner: p, closers: map[any]func(){},
 		logRefusal: p.set.connectionLimitLogger(s.Protocol, s.Prefix(), settings),
 	}
 }

@@ -144,7 +144,7 @@ func TestUnverifiedUsernamesNeedAChoice(t *testing.T) {
 	} {
 		rules, err := acl.Parse("", strings.NewReader(c.rules))
 		testkit.Must(t, err)
-		a := Access{Directory: Directory{Config: load(t, c.variables, keys...)}, Rules: rules, Plugins: []string{c.plugin}}
+		a := Access{Config: load(t, c.variables, keys...), Rules: rules, Plugins: []string{c.plugin}}
 		if err := checkUnverifiedUsernames(a); (err != nil) != c.asks {
 			t.Errorf("%+v: got %v", c, err)
 		}

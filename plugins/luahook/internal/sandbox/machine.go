@@ -29,7 +29,7 @@ type failure struct {
 }
 
 func newMachine(p *Program, w world) *machine {
-	return &machine{program: p, world: w, budget: budget{Context: context.Background()}}
+	return &machine{program: p, world: w, Context: context.Background()}
 }
 
 func machineOf(l *lua.LState) *machine { return l.Context().(*machine) }

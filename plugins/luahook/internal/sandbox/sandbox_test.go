@@ -16,7 +16,7 @@ import (
 // options leave time out of it, so that results are the same on any machine.
 func options() Options {
 	return Options{
-		Limits: Limits{Instructions: 100_000, Time: time.Hour, Memory: 1 << 20},
+		Instructions: 100_000, Time: time.Hour, Memory: 1 << 20,
 		Print:  func(string) {},
 		Getenv: func(string) (string, bool) { return "", false },
 		Module: func(string) (*Chunk, error) { return nil, errors.New("none") },

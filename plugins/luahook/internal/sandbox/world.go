@@ -65,8 +65,8 @@ type copier struct {
 
 // copy returns a machine with its own copy of the program's state.
 func (p *Program) copy() *machine {
-	c := copier{values: map[lua.LValue]lua.LValue{}, upvalues: map[*lua.Upvalue]*lua.Upvalue{}}
-	c.lasting = map[*lua.LTable]bool{}
+	c := copier{values: map[lua.LValue]lua.LValue{}, upvalues: map[*lua.Upvalue]*lua.Upvalue{},
+		lasting: map[*lua.LTable]bool{}}
 	table := func(t *lua.LTable) *lua.LTable { return c.of(t).(*lua.LTable) }
 	w := p.image
 	m := newMachine(p, world{table(w.globals), table(w.textMeta), table(w.loaded), table(w.preload)})

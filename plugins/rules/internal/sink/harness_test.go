@@ -65,7 +65,7 @@ func rowOf(t testing.TB, text string) Row {
 	t.Helper()
 	v, err := rulesql.ParseJSON(text)
 	testkit.Must(t, err)
-	return Row{Row: rulesql.Row{Value: v}, Rule: "r", ClientID: "pump", Topic: "t/1", Input: []byte(text), Time: time.Unix(1_700_000_000, 0)}
+	return Row{Value: v, Rule: "r", ClientID: "pump", Topic: "t/1", Input: []byte(text), Time: time.Unix(1_700_000_000, 0)}
 }
 
 func (h *harness) putRow(r Row) (err error) {

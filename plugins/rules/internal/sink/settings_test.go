@@ -225,7 +225,7 @@ func FuzzTemplates(f *testing.F) {
 	line, err := parseLine("m,t=${a} f=${a}")
 	testkit.Must(f, err)
 	f.Fuzz(func(t *testing.T, text, value string) {
-		r := &queuedRow{Row: rulesql.Row{Value: rulesql.ObjectValue(rulesql.Member{Key: "a", Value: rulesql.StringValue(value)})}}
+		r := &queuedRow{Value: rulesql.ObjectValue(rulesql.Member{Key: "a", Value: rulesql.StringValue(value)})}
 		for _, d := range []placeholder.Dialect{placeholder.MySQL, placeholder.PostgreSQL} {
 			if s, err := parseStatement(text, d); err == nil && s.text(s.maxRows()) == "" {
 				t.Error("the statement is empty")

@@ -102,7 +102,7 @@ func checkUnmatchedTopics(a Access) error {
 // allowed such a client every topic that no rule denied.
 func (a Access) findNewlyConfining() (plugins []string) {
 	wasOpen := a.Config.IsAuto(config.NoMatchKey) && !a.Rules.HasAllowRule() && !a.Rules.DecidesEverything()
-	if !a.isUpgrade() || !wasOpen || a.Config.IsTiebreaker() {
+	if !a.predates012() || !wasOpen || a.Config.IsTiebreaker() {
 		return nil
 	}
 	for _, plugin := range a.Plugins {

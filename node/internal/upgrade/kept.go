@@ -11,18 +11,18 @@ import (
 // Release 0.11.0 and earlier ones ignored some settings, and skipped some checks. Where today's result would open the node or lock out
 // its clients, a step states the earlier result as a setting.
 
-// presentFormat is the format of a directory that this release has served.
-const presentFormat = 4
+// formatOf012 is the format of a directory that release 0.12.0 has served.
+const formatOf012 = 4
 
 // CredentialsFile, in the data directory, records the configured credentials. No earlier release has it, and a start writes it only after
 // it has raised the format.
 const CredentialsFile = "credentials.configured"
 
-// isUpgrade reports whether an earlier release was the last to serve the directory.
-func (d Directory) isUpgrade() bool {
+// predates012 reports whether a release before 0.12.0 was the last to serve the directory.
+func (d Directory) predates012() bool {
 	text, _ := d.read("format")
 	format, _ := strconv.Atoi(text)
-	isPresent := format >= presentFormat || d.has(CredentialsFile) // a lost format file must not bring back the earlier behavior
+	isPresent := format >= formatOf012 || d.has(CredentialsFile) // a lost format file must not bring back the earlier behavior
 	return !isPresent && d.hasMetadata() && (d.has("access-stamp") || d.predatesTranslation())
 }
 
@@ -30,7 +30,7 @@ func (d Directory) isUpgrade() bool {
 func (d Directory) DormantUsers() map[string]string {
 	settings := map[string]string{}
 	for _, plugin := range config.UserPlugins() {
-		if !d.Config.HasUsersThatLoad(plugin) || d.Config.ListsPlugin(plugin) || !d.isUpgrade() {
+		if !d.Config.HasUsersThatLoad(plugin) || d.Config.ListsPlugin(plugin) || !d.predates012() {
 			continue
 		}
 		var names []string
@@ -45,7 +45,7 @@ func (d Directory) DormantUsers() map[string]string {
 // KeptSettings returns the other settings that the first start after an upgrade stores.
 func (a Access) KeptSettings() map[string]string {
 	settings := map[string]string{}
-	if !a.isUpgrade() || a.Config.HasOriginalDefaults() {
+	if !a.predates012() || a.Config.HasOriginalDefaults() {
 		return settings
 	}
 	values := a.Config.Values()

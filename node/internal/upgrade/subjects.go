@@ -76,7 +76,7 @@ func adviseOnEarlierSubjects(a Access) (all []string) {
 				"check that the expression %q in the access rules matches that text", e))
 		}
 	}
-	if a.isUpgrade() {
+	if a.predates012() {
 		all = append(all, "a client whose certificate has a subject with a mail address, DC, UID or a similar attribute gets another username, "+
 			"with text in place of =# and hexadecimal digits: rename it in your users and backends, and let it keep its session "+
 			"by setting zone.NAME.session_user_mismatch = recheck until it has connected")

@@ -74,6 +74,10 @@ func (r *request) decide(a response, b body) (engine.Decision, error) {
 	case a.redirected && strings.HasPrefix(http.DetectContentType([]byte(b.text)), "text/html"):
 		return engine.Decision{}, fmt.Errorf("%w: a redirect led to an HTML page, such as a sign-in page", errMalformed)
 	case !r.jsonAnswer:
+		if doubt := r.findDoubt(a, b); doubt != "" {
+			return engine.Decision{}, fmt.Errorf("%w: %s, which is neither a clear yes nor a clear no; "+
+				"correct the service or its URL, or if every such response means yes, set %s.answer = status", errMalformed, doubt, r.key)
+		}
 		switch { // a restriction is never dropped
 		case r.kind != loginRequest:
 		case b.fields["acl"] != nil || b.fields["expire_at"] != nil:
@@ -133,7 +137,7 @@ func (r *request) readGrants(text string) (engine.Decision, error) {
 	return d, nil
 }
 
-// body is the body of a response. It is read leniently, because without answer = json a denial
+// body is the body of a response. It is read leniently, because with answer = status a denial
 // that goes unnoticed counts as a yes.
 type body struct {
 	text string // decoded, without surrounding blanks

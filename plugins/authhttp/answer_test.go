@@ -191,6 +191,44 @@ func wantTopic(t *testing.T, b *plugintest.Broker, want outcome) {
 	}
 }
 
+func TestOnlyAClearYesGrantsByDefault(t *testing.T) {
+	t.Parallel()
+	s := newScript(t)
+	b, log := startLogged(t, systemNetwork(), s.settings("auth.http.max_failures=0")...)
+	s.set("/auth", reply(200, `{"result":"denied"}`))
+	wantLogin(t, b, malformed)
+	for _, want := range []string{"denied", "auth.http.auth_req.answer = status"} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("got the log %q, want %q", log, want)
+		}
+	}
+	type row struct{ client, superuser outcome }
+	rows := map[string]row{
+		`{}`: {allow, malformed}, `{"client_attrs":{"a":"b"}}`: {allow, malformed}, `{"is_superuser":false}`: {allow, deny},
+		`{"is_superuser":0}`: {allow, malformed}, `{"result":"ok","superuser":false}`: {allow, malformed},
+		`{"is_superuser":true,"name":"ann"}`: {malformed, allow}, "deny": {deny, deny}, `{"result":false}`: {deny, deny}, "ignore": {ignore, ignore},
+	}
+	for _, body := range []string{"", "\r\n", "ok", "OK\n", "true", `"allow"`, `{"result":true}`, `{"result":"OK","id":7}`, `{"is_superuser":true}`} {
+		rows[body] = row{allow, allow}
+	}
+	for _, body := range []string{
+		`{"result":"denied"}`, `{"result":null}`, `{"result":0}`, `{"result":"allow","result":"no"}`, `{"ok":false}`, `{"code":401}`, `{"superuser":false}`,
+		`{"superuser":true}`, `{"result":"allow"`, "[]", "null", "0", `""`, "no", "\x01\x02", "<!DOCTYPE html><script>result = true</script>",
+	} {
+		rows[body] = row{malformed, malformed}
+	}
+	for body, want := range rows {
+		t.Run(body, func(t *testing.T) {
+			s.set("/auth", reply(200, body))
+			wantLogin(t, b, want.client)
+			s.set("/super", reply(200, body))
+			wantSuperuser(t, b, want.superuser)
+			s.set("/acl", reply(200, body))
+			wantTopic(t, b, want.client)
+		})
+	}
+}
+
 func TestAnswerKeyOfOneRequest(t *testing.T) {
 	s := newScript(t)
 	b := plugintest.Start(t, Descriptor(), s.settings("auth.http.auth_req.answer=json", "auth.http.acl_req.answer=status")...)
@@ -213,7 +251,8 @@ func TestCausesAreLogged(t *testing.T) {
 	s := newScript(t)
 	for want, handler := range map[string]http.HandlerFunc{
 		"404 Not Found": reply(404, ""), "302 Found": redirect(302, "/sign-in"), "429 Too Many": reply(429, ""), "500 Internal": reply(500, ""),
-		"limit of 1048576 bytes": reply(200, strings.Repeat("x", maxBody+1)), "valid JSON object": reply(200, `{"result":"allow","acl":[`),
+		"limit of 1048576 bytes": reply(200, strings.Repeat("x", maxBody+1)), "a text of 25 bytes": reply(200, `{"result":"allow","acl":[`),
+		"HTML page": reply(200, "<html>hidden</html>"), "unknown field": reply(200, `{"password":"hidden"}`),
 	} {
 		b, log := startLogged(t, systemNetwork(), "auth.http.auth_req="+s.URL+"/auth?key=hidden", "auth.http.auth_req.method=get")
 		s.set("/auth", handler)
@@ -291,7 +330,7 @@ func FuzzDenialIsFound(f *testing.F) {
 	f.Add("result", "allow")
 	f.Add("\ufeff", `{"a":[`)
 	f.Fuzz(func(t *testing.T, name, value string) {
-		r := &request{kind: topicRequest, jsonAnswer: len(name)%2 == 0}
+		r := &request{kind: topicRequest, jsonAnswer: len(name)%3 == 0, needsYes: len(name)%3 == 1}
 		_, _ = r.interpret(response{status: http.StatusOK, body: []byte(value)}) // must not panic
 		other := quote(name) + ":" + quote(value)
 		for _, text := range []string{`{` + other + `,"result":"deny"}`, `{"result":"deny",` + other + `}`, `{"result":"deny",` + value + `,`} {

@@ -20,7 +20,7 @@ func keys() []config.Key {
 	}}
 	for _, q := range []struct{ key, path, method, params, question, placeholders, answer, answerDoc string }{
 		{
-			"auth_req", "auth", "post", "clientid=%c,username=%u,password=%P", "whether a client may connect", client + ", %P password", "status",
+			"auth_req", "auth", "post", "clientid=%c,username=%u,password=%P", "whether a client may connect", client + ", %P password", "auto",
 			" The response may have acl and expire_at, as for EMQX 5, and with json also is_superuser and client_attrs.",
 		},
 		{"super_req", "superuser", "post", "clientid=%c,username=%u", "whether a client is a superuser, to which no access rule applies", "the same as in auth.http.auth_req.params", "", same},
@@ -45,9 +45,9 @@ func keys() []config.Key {
 			Name: key + ".content_type", Type: config.Enum, Enum: []string{"x-www-form-urlencoded", "json"}, Default: "x-www-form-urlencoded", Plugin: name,
 			Doc: "Format of the request body. json sends an object with one field for each parameter.",
 		}, config.Key{
-			Name: key + ".answer", Type: config.Enum, Enum: []string{"status", "json", "emqx5"}, Default: q.answer, Plugin: name,
-			Compat: map[config.Release]string{config.Release5: strings.Replace(q.answer, "status", "emqx5", 1)},
-			Doc:    "How the response is read. With status, a 200 grants access unless its body says deny, false or ignore. With json, only a 200 whose field result is allow grants access. emqx5 is like json, but also accepts status 204 and a form, as EMQX 5 does." + q.answerDoc,
+			Name: key + ".answer", Type: config.Enum, Enum: []string{"auto", "status", "json", "emqx5"}, Default: q.answer, Plugin: name,
+			Original: strings.Replace(q.answer, "auto", "status", 1), Compat: map[config.Release]string{config.Release5: strings.Replace(q.answer, "auto", "emqx5", 1)},
+			Doc: "How the response is read. With auto, a 200 grants access only if its body is empty or clearly says yes. With status, a 200 grants access unless its body says deny, false or ignore. With json, only a 200 whose field result is allow grants access. emqx5 is like json, but also accepts status 204 and a form, as EMQX 5 does." + q.answerDoc,
 		}, config.Key{
 			Name: key + ".header.$name", Type: config.SecretT, Plugin: name,
 			Doc: "A header to send with this request only. It takes precedence over auth.http.header.$name.",

@@ -18,7 +18,7 @@ func TestMountpointOfALogin(t *testing.T) {
 		_, _ = io.WriteString(w, r.FormValue("password"))
 	}))
 	defer server.Close()
-	for _, answer := range []string{"status", "json"} {
+	for _, answer := range []string{"auto", "status", "json"} {
 		b := plugintest.Start(t, Descriptor(), "auth.http.auth_req="+server.URL, "auth.http.auth_req.answer="+answer)
 		login := func(name, mountpoint string) *plugintest.Client {
 			c := b.Connect(plugintest.User(name, name, `{"result":"allow","mountpoint":`+mountpoint+`}`))

@@ -44,6 +44,7 @@ type request struct {
 	shown      string   // url without the parts that may be secret
 	jsonBody   bool
 	jsonAnswer bool
+	needsYes   bool    // answer = auto
 	emqx5      bool    // implies jsonAnswer
 	format5    bool    // see backend.FormatKey; implies emqx5
 	target     *target // nil unless the URL has placeholders
@@ -79,8 +80,8 @@ func newRequest(s *service, cfg *config.Config, kind requestKind) (*request, err
 	}
 	r := &request{
 		service: s, kind: kind, key: key, method: method, url: u, shown: backend.PublicURL(u),
-		jsonBody:   method != http.MethodGet && cfg.String(key+".content_type") == "json",
-		jsonAnswer: answer != "status", emqx5: answer == "emqx5", format5: format5,
+		jsonBody: method != http.MethodGet && cfg.String(key+".content_type") == "json",
+		needsYes: answer == "auto", jsonAnswer: answer == "json" || answer == "emqx5", emqx5: answer == "emqx5", format5: format5,
 		breaker: breaker{limit: s.maxFailures}, isExample: isExample(cfg, key, u),
 	}
 	if r.proxy, err = s.network.proxy(&http.Request{URL: u}); err != nil {

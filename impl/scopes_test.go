@@ -65,6 +65,13 @@ func TestRolesAndTopicsOfAKey(t *testing.T) {
 		{"PUT", "/api/v3/apps/key", `{"role": "operator", "status": true}`, 422, ""},
 		{"PUT", "/api/v3/apps/key", `{"role": "publisher", "status": true}`, 200, `"role":"publisher","roles":["publisher"],"topics":["a/#"]}`},
 		{"PATCH", key, `{"topics": []}`, 204, `"role":"publisher","roles":["publisher"]}`},
+		{"PATCH", key, `{"role": "provisioner", "topics": ["a/#"]}`, 400, ""},
+		{"PATCH", key, `{"roles": ["backend", "provisioner"], "topics": ["a/#"]}`, 204, `"roles":["backend","provisioner"],"topics":["a/#"]}`},
+		{"PATCH", key, `{"roles": ["provisioner"]}`, 204, `"role":"provisioner","roles":["provisioner"]}`},
+		{"PUT", key + "/role", `{"role": "publisher", "topics": ["a/#"]}`, 400, ""},
+		{"PUT", key + "/role", `{"role": "publisher"}`, 204, `"role":"publisher","roles":["publisher"]}`},
+		{"POST", keysPath, `{"id": "other", "role": "provisioner", "topics": ["a/#"]}`, 400, ""},
+		{"POST", keysPath, `{"id": "other", "role": "admin", "ip_allowlist": ["10.0.0.1"]}`, 400, ""},
 		{"POST", keysPath, `{"id": "other"}`, 400, ""},
 		{"POST", "/api/lacewing/v1/admins", `{"username": "ann", "password": "password-1", "role": "backend"}`, 400, ""},
 	} {

@@ -4797,6 +4797,7 @@ components:
 
     PluginSettingsChange:
       type: object
+      x-strict: true
       properties:
         node: {type: string, description: Change only this node. The default is all nodes., x-go-type-skip-optional-pointer: true}
         set: {type: object, maxProperties: 1000, additionalProperties: {type: string}, description: 'New values by key, in the syntax of the configuration file.', x-go-type-skip-optional-pointer: true}
@@ -5148,6 +5149,7 @@ components:
     UserAccess:
       type: object
       required: [username, rules]
+      x-strict: true
       properties:
         username: {type: string, minLength: 1}
         rules: {$ref: '#/components/schemas/ListRules'}
@@ -5163,6 +5165,7 @@ components:
     CommonAccess:
       type: object
       required: [rules]
+      x-strict: true
       properties:
         rules: {$ref: '#/components/schemas/ListRules'}
         etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`. It is ignored in a request body.', x-go-type-skip-optional-pointer: true}
@@ -5179,6 +5182,7 @@ components:
     UserAccessChange:
       type: object
       required: [items]
+      x-strict: true
       x-read-as: UserAccessPage
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/UserAccess'}}
@@ -5457,6 +5461,7 @@ components:
 
     OverridesChange:
       type: object
+      x-strict: true
       properties:
         node: {type: string, description: 'Change only this node. The default is all nodes, including those that join later.', x-go-type-skip-optional-pointer: true}
         set: {type: object, maxProperties: 1000, additionalProperties: {type: string}, description: 'New values by key, in the syntax of the configuration file. A masked secret keeps its value.', x-go-type-skip-optional-pointer: true}
@@ -5739,6 +5744,7 @@ components:
     RoleChange:
       type: object
       required: [role]
+      x-strict: true
       properties:
         role: {$ref: '#/components/schemas/Role'}
 
@@ -5760,6 +5766,8 @@ components:
     NewAdminUser:
       type: object
       required: [username, password, role]
+      x-strict: true
+      x-read-as: AdminUser
       properties:
         username: {type: string, minLength: 1, maxLength: 1024, example: ann}
         password: {type: string, format: password, minLength: 1, maxLength: 1024}
@@ -5808,6 +5816,7 @@ components:
       type: object
       description: It needs either `role` or `roles`.
       required: [id]
+      x-strict: true
       properties:
         id: {type: string, minLength: 1, maxLength: 1024, example: prometheus}
         role: {allOf: [{$ref: '#/components/schemas/Role'}], x-go-type-skip-optional-pointer: true}

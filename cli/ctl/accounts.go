@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -105,7 +104,7 @@ func (s *session) apiKeysCommand() *cobra.Command {
 					Roles  []lacewing.Role `json:"roles"`
 					Topics []string        `json:"topics,omitempty"`
 				}{r, key.Role, key.Roles, key.Topics}
-				if err := p.row(row, r.AppId, r.Name, r.Status, formatExpiry(r.Expired), r.Desc, joinRoles(key.Roles), strings.Join(key.Topics, " ")); err != nil {
+				if err := p.row(row, r.AppId, r.Name, r.Status, formatExpiry(r.Expired), r.Desc, joinRoles(key.Roles), describeTopics(key)); err != nil {
 					return err
 				}
 			}

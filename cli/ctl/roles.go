@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -99,6 +100,15 @@ func (s *session) userRoles(ctx context.Context) (func(string) lacewing.Role, er
 		roles[u.Username] = u.Role
 	}
 	return func(name string) lacewing.Role { return roles[name] }, err
+}
+
+// describeTopics lists the topics of a key, and names a role that they do not limit.
+func describeTopics(key lacewing.ApiKey) string {
+	text := strings.Join(key.Topics, " ")
+	if text != "" && slices.Contains(key.Roles, lacewing.RoleProvisioner) {
+		text += " (not as a provisioner)"
+	}
+	return text
 }
 
 // keysByID returns the API keys with their roles and topics.

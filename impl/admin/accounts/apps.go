@@ -102,6 +102,9 @@ func (s *Service) UpdateApp(ctx context.Context, c AppChange) error {
 		if roles == nil {
 			roles = app(*a).AllRoles()
 		}
+		if onlyProvisions(roles) {
+			a.Topics = nil
+		}
 		if err == nil {
 			err = setScope(a, roles, conv.Or(c.Topics, a.Topics))
 		}
@@ -145,6 +148,9 @@ func app(a raftstore.Application) App {
 	var scope *caller.Scope
 	if out.Role, scope = scopeOf(a); scope != nil {
 		out.Roles, out.Topics = scope.Roles, scope.Topics
+	}
+	if onlyProvisions(out.Roles) { // earlier releases stored topics for such a key
+		out.Topics = nil
 	}
 	return out
 }

@@ -42,9 +42,17 @@ func chooseRoles(role caller.Role, roles []caller.Role, old App) ([]caller.Role,
 	return nil, admin.Fail(admin.BadParam, "role and roles contradict each other; give only one of them")
 }
 
+// onlyProvisions reports whether topics would limit none of the roles.
+func onlyProvisions(roles []caller.Role) bool {
+	return len(roles) > 0 && !slices.ContainsFunc(roles, func(r caller.Role) bool { return r != caller.Provisioner })
+}
+
 // setScope checks roles and topics, and puts them into a key. A single role without topics is stored in Role alone.
 // Error: BadParam.
 func setScope(a *raftstore.Application, roles []caller.Role, topics []string) (err error) {
+	if len(topics) > 0 && onlyProvisions(roles) {
+		return admin.Fail(admin.BadParam, "topics do not limit the role provisioner, which can create an MQTT login for any topic; leave them out, or add the role backend or publisher")
+	}
 	for _, r := range roles {
 		switch {
 		case !r.Valid():
@@ -52,7 +60,7 @@ func setScope(a *raftstore.Application, roles []caller.Role, topics []string) (e
 		case r == caller.Backend && len(topics) == 0:
 			return admin.Fail(admin.BadParam, "the role backend requires topics, such as devices/#")
 		case len(topics) > 0 && !slices.Contains(rolesWithTopics, r):
-			return admin.Fail(admin.BadParam, fmt.Sprintf("a key with topics cannot have the role %s, which is not limited to topics; use publisher, backend or provisioner", r))
+			return admin.Fail(admin.BadParam, fmt.Sprintf("a key with topics cannot have the role %s, which is not limited to topics; use publisher or backend", r))
 		}
 	}
 	if err := checkTopics(topics); err != nil {

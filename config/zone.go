@@ -208,6 +208,7 @@ type TLS struct {
 	NeedsCurrentCRL           bool   // an expired list rejects the clients of its CA, as in mosquitto
 	VerifyPeer                bool
 	FailIfNoPeerCert          bool
+	IgnoresDemand             bool     // fail_if_no_peer_cert is on without verify_peer, which has no effect in EMQ
 	Versions                  []string // tlsv1.3, tlsv1.2, ...
 	Ciphers                   []string // empty selects the default suites
 	HandshakeTimeout          time.Duration
@@ -296,17 +297,36 @@ func (c *Config) TLS(key string) TLS {
 
 // certificates returns the settings that TLS and DTLS have in common.
 func (c *Config) certificates(key string) TLS {
+	verifies, demands := c.String(key+".verify") == "verify_peer", c.Bool(key+".fail_if_no_peer_cert")
+	ignoresDemand := demands && !verifies && c.HasOriginalDefaults()
 	return TLS{
 		KeyFile:          c.Path(key + ".keyfile"),
 		CertFile:         c.Path(key + ".certfile"),
 		CAFile:           c.Path(key + ".cacertfile"),
 		CRLFile:          c.Path(key + ".crlfile"),
 		NeedsCurrentCRL:  c.Mosquitto() != nil,
-		VerifyPeer:       c.String(key+".verify") == "verify_peer",
-		FailIfNoPeerCert: c.Bool(key + ".fail_if_no_peer_cert"),
+		VerifyPeer:       verifies,
+		FailIfNoPeerCert: demands && !ignoresDemand,
+		IgnoresDemand:    ignoresDemand,
 		HandshakeTimeout: c.Duration(key + ".handshake_timeout"),
 	}
 }
+
+// CheckClientCerts returns an error if the listener with the given key demands client certificates and would not enforce that.
+func (t TLS) CheckClientCerts(key string) error {
+	switch {
+	case t.FailIfNoPeerCert && !t.VerifyPeer:
+		return errors.New(key + ".fail_if_no_peer_cert is on, but the listener asks for no certificate; set " + key +
+			".verify = verify_peer to require one, or turn fail_if_no_peer_cert off")
+	case t.VerifyPeer && t.CAFile == "":
+		return errors.New(key + ".verify = verify_peer has no CA to verify clients with; set " + key +
+			".cacertfile to the file with the CAs that issue your client certificates, or set verify = verify_none")
+	}
+	return nil
+}
+
+// CheckClientCerts is [TLS.CheckClientCerts] for a TLS or DTLS listener of any kind.
+func (c *Config) CheckClientCerts(key string) error { return c.certificates(key).CheckClientCerts(key) }
 
 // Access returns, in numerical order, the address rules of the listener with the given key, such as
 // "management.listener.http". It cannot use Instances, because the rule number may be the key's second placeholder.

@@ -34,7 +34,6 @@ type login struct {
 	id, user, password string
 	from               string // the address in a PROXY header
 	useTLS             bool
-	isForeign          bool // its certificate is from a CA that only the system trusts
 }
 
 // setup is a change to a secure node, with the checklist's verdict.
@@ -56,7 +55,7 @@ type site struct {
 	*testkit.Node
 	t            *testing.T
 	device       login
-	ca, systemCA *testkit.Cert
+	ca           *testkit.Cert
 	tlsAddress   string
 	placeholders *strings.Replacer
 }
@@ -101,14 +100,13 @@ func (c setup) confirm(t *testing.T) {
 func startSite(t *testing.T, c setup) *site {
 	s := &site{
 		Node: testkit.NewNodes(t, "n", 1)[0], t: t, device: c.device, tlsAddress: testkit.Address(t),
-		ca: testkit.NewCA(t), systemCA: testkit.SelfSigned(t, testkit.CATemplate("public CA")),
+		ca: testkit.NewCA(t),
 	}
 	certFile, keyFile := s.ca.Issue(t, testkit.LeafTemplate("broker")).Write(t, t.TempDir())
 	port := func(address string) string { return address[strings.LastIndex(address, ":")+1:] }
 	s.placeholders = strings.NewReplacer("CERTFILE", certFile, "KEYFILE", keyFile, "CAFILE", s.write(string(s.ca.PEM())), "APIKEYS", s.write("admin:public\n"),
 		"FILE", s.write(rulesByUser), "RULES", "allow all dev/${username}/#", "CLAIM", "sub", "NAME", "pump1", "ID", "admin",
 		"=8883", "="+port(s.tlsAddress), "=1883", "="+port(s.MQTT), "~", " ")
-	s.Env = []string{"SSL_CERT_FILE=" + s.write(string(s.systemCA.PEM())), "SSL_CERT_DIR=" + t.TempDir()}
 	s.Settings["mqtt.acl_file"] = s.write(cmp.Or(c.rules, rulesByUser))
 	s.Settings["management.listener.http"] = testkit.Address(t)
 	const secure = "mqtt.allow_anonymous=false zone.external.use_username_as_clientid=on dashboard.default_user.password=changed " +
@@ -195,11 +193,7 @@ func (s *site) publish(l login, topic string) error {
 		fmt.Fprintf(conn, "PROXY TCP4 %s 127.0.0.1 50000 1883\r\n", l.from) // the login reports a failure
 	}
 	if l.useTLS {
-		issuer := s.ca
-		if l.isForeign {
-			issuer = s.systemCA
-		}
-		conn = tls.Client(conn, &tls.Config{RootCAs: s.ca.Pool(), ServerName: "127.0.0.1", Certificates: issuer.Issue(s.t, testkit.LeafTemplate("pump1")).TLS()})
+		conn = tls.Client(conn, &tls.Config{RootCAs: s.ca.Pool(), ServerName: "127.0.0.1", Certificates: s.ca.Issue(s.t, testkit.LeafTemplate("pump1")).TLS()})
 	}
 	session, err := testclient.Over(conn, packet.Connect{
 		Version: packet.V5, CleanStart: true, ClientID: cmp.Or(l.id, "pump1"),

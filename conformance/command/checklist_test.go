@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"net/http"
 	"net/http/httptest"
-	"runtime"
 	"sync/atomic"
 	"testing"
 
@@ -96,12 +95,6 @@ func TestChecklistVerdicts(t *testing.T) {
 			device: login{user: "fleet", password: token}, misuse: controlsPump2(login{id: "pump2", password: token}, login{user: "backend", password: token})},
 		{name: "safe local proxy with the PROXY protocol", rules: localRule + rulesByUser, settings: proxied, device: login{from: "192.0.2.7"},
 			misuse: controlsPump2(login{from: "192.0.2.7"})},
-	}
-	if runtime.GOOS == "linux" { // other systems ignore SSL_CERT_FILE
-		foreign := login{useTLS: true, isForeign: true}
-		setups = append(setups, setup{name: "CAs of the system", settings: certificate + "listener.ssl.external.peer_cert_as_username=cn", device: foreign,
-			want: "certificates=failed", misuse: func(s *site) bool { return s.publish(foreign, "dev/pump1/status") == nil },
-			byHand: func(s *site) { s.device.isForeign = false }})
 	}
 	for _, c := range setups {
 		t.Run(c.name, func(t *testing.T) {

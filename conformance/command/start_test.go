@@ -17,11 +17,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-// An image of nothing but the binary has no authorities to check the certificates of clients by.
 func TestVerifyPeerNeedsAuthorities(t *testing.T) {
-	none := filepath.Join(t.TempDir(), "none")
-	p := launch(t, []string{"SSL_CERT_FILE=" + none, "SSL_CERT_DIR=" + none},
-		loopback(filepath.Join(t.TempDir(), "data"), "listener.ssl.external=127.0.0.1:0", "listener.ssl.external.verify=verify_peer")...)
+	p := launch(t, nil, loopback(filepath.Join(t.TempDir(), "data"), "listener.ssl.external=127.0.0.1:0", "listener.ssl.external.verify=verify_peer")...)
 	if code := p.wait(t); code != node.ExitConfig || !strings.Contains(p.Stderr.String(), "set listener.ssl.external.cacertfile to the file") {
 		t.Errorf("got %d\n%s%s", code, p.output(), p.Stderr.String())
 	}

@@ -140,10 +140,13 @@ func TestMistakesWithClientCertificatesAreReported(t *testing.T) {
 		caFile := filepath.Join(dir, "ca.pem")
 		cl := clustertest.Simulated.StartUnreplicated(t, 2)
 		n := cl.Nodes[0]
-		n.WantCtl("no effect without verify", "config", "set", key+"=8884", key+".fail_if_no_peer_cert=on", key+".cacertfile="+caFile,
-			key+".certfile="+filepath.Join(dir, "cert.pem"), key+".keyfile="+filepath.Join(dir, "key.pem"))
-		n.WantCtl("config set "+key+".verify verify_peer", "checklist")
-		n.WantCtl("until the tenant acme exists", "config", "set", key+".verify=verify_peer", key+".tenant=acme")
+		n.MustCtl("config", "set", key+"=8884", key+".certfile="+filepath.Join(dir, "cert.pem"), key+".keyfile="+filepath.Join(dir, "key.pem"))
+		for setting, want := range map[string]string{".fail_if_no_peer_cert=on": "asks for no certificate", ".verify=verify_peer": "has no CA"} {
+			if _, err := n.Ctl("config", "set", key+setting); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v, want a refusal with %q", setting, err, want)
+			}
+		}
+		n.WantCtl("until the tenant acme exists", "config", "set", key+".verify=verify_peer", key+".fail_if_no_peer_cert=on", key+".cacertfile="+caFile, key+".tenant=acme")
 		n.WantCtl("session has no username", "config", "set", "zone.external.session_user_mismatch", "reject")
 
 		testkit.WriteFile(t, caFile, testkit.NewCA(t).PEM())

@@ -54,13 +54,8 @@ var (
 	ShortSecret = define(Kind{Item: "known_credentials", Level: slog.LevelWarn,
 		Warning: "the secret of tokens has fewer than 32 bytes: anyone who has a token may be able to guess it",
 		Fix:     "Sign new tokens with a secret from openssl rand -hex 32, and enter it at: lacewing ctl config set $key"})
-	SystemCAs = define(Kind{Item: "certificates", Level: slog.LevelWarn, Fix: setClientCA,
-		Warning: "verify_peer without a cacertfile accepts client certificates from every CA that the system trusts, and anyone can obtain one"})
 	PublicCA = define(Kind{Item: "certificates", Level: slog.LevelWarn, Fix: setClientCA, IsUncertain: true,
 		Warning: "the CA for client certificates is in the system's trust store: if it is a public CA, anyone can get a certificate that is accepted"})
-	UnrequestedCert = define(Kind{Item: "certificates", Level: slog.LevelWarn,
-		Warning: "fail_if_no_peer_cert has no effect without verify = verify_peer, so clients without a certificate can connect",
-		Fix:     "Turn fail_if_no_peer_cert off, or if every device has a certificate, run: lacewing ctl config set $key verify_peer"})
 	NotForServers = define(Kind{Item: "certificates", Level: slog.LevelWarn,
 		Warning: "the extended key usage of the certificate lacks serverAuth, so only clients that do not verify it can connect",
 		Fix:     replaceCertificate})

@@ -16,24 +16,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
 )
 
-// checkClientCAs checks the CAs that client certificates will be verified against. Without a CA file these are the
-// system's CAs, and a system that has none would reject every client.
-func checkClientCAs(key string, t transport.TLS) error {
-	if !t.Verify || t.CAFile != "" {
-		return nil
-	}
-	system, err := x509.SystemCertPool()
-	if err != nil || system.Equal(x509.NewCertPool()) {
-		return configError(key+".verify = verify_peer cannot verify client certificates, because this system has no trusted CAs; set "+
-			key+".cacertfile to the file with the CAs that issue your client certificates", nil)
-	}
-	return nil
-}
-
 // checkUnusedParts reports the parts of a CA file that do not take part in verifying clients. OpenSSL reads CRLs from such
 // a file, so an operator may expect them to apply.
 func (s Source) checkUnusedParts(key string, c config.TLS) error {
-	if !c.VerifyPeer || c.CAFile == "" {
+	if !c.VerifyPeer {
 		return nil
 	}
 	unused := certfile.UnusedParts(c.CAFile)
@@ -73,13 +59,7 @@ func FindRisks(key string, c config.TLS) (all []risk.Risk) {
 	if cas, _ := certfile.LoadAuthorities(c.CAFile); slices.ContainsFunc(cas, hasExpired) {
 		all = append(all, risk.ExpiredCA.At(key+".cacertfile"))
 	}
-	switch {
-	case !c.VerifyPeer && c.FailIfNoPeerCert:
-		all = append(all, risk.UnrequestedCert.At(key+".verify"))
-	case !c.VerifyPeer:
-	case c.CAFile == "":
-		all = append(all, risk.SystemCAs.At(key+".cacertfile"))
-	default:
+	if c.VerifyPeer {
 		if ca := findPublicCA(c.CAFile); ca != nil {
 			all = append(all, risk.PublicCA.At(key+".cacertfile", "ca", ca.Subject.String()))
 		}

@@ -33,9 +33,12 @@ type Source struct {
 func (s Source) Resolve(key string, c config.TLS) (transport.TLS, error) {
 	t := transport.TLS{
 		Origin: key, CertFile: c.CertFile, KeyFile: c.KeyFile, CAFile: c.CAFile,
-		Verify: c.VerifyPeer, RequireCert: c.VerifyPeer && c.FailIfNoPeerCert, MaxRecordSize: c.MaxRecordSize, ACME: s.ACME,
+		Verify: c.VerifyPeer, RequireCert: c.FailIfNoPeerCert, MaxRecordSize: c.MaxRecordSize, ACME: s.ACME,
 	}
-	var err error
+	err := c.CheckClientCerts(key)
+	if err != nil {
+		return t, configError(err.Error(), nil)
+	}
 	if t.Ciphers, err = s.supportedCiphers(key, c.Ciphers); err != nil {
 		return t, err
 	}
@@ -68,8 +71,8 @@ func (s Source) Resolve(key string, c config.TLS) (transport.TLS, error) {
 		return t, err
 	}
 	s.warnExpired(t)
-	if err := checkClientCAs(key, t); err != nil {
-		return t, err
+	if c.IgnoresDemand {
+		s.Always.Warn("ignoring fail_if_no_peer_cert without verify = verify_peer, as EMQ does", "key", key+".fail_if_no_peer_cert")
 	}
 	risk.LogAll(s.Always, FindRisks(key, c))
 	return t, nil

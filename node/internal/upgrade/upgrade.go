@@ -45,6 +45,8 @@ var steps = []struct {
 	{name: "ask about clients without rows", check: checkClientsWithoutRows},
 	{name: "ask for subjects in their present spelling", check: ifBefore013(checkEarlierSubjects)},
 	{name: "ask about the subjects of a mosquitto.conf", check: ifBefore013(checkMosquittoSubjects)},
+	{name: "ask about the answers of an HTTP service", check: ifBefore013(checkHTTPAnswers)},
+	{name: "ask about void demands for certificates", check: ifBefore013(checkClientCerts)},
 	{name: "keep refusing clients without a username", keep: keepRefusingWithoutUsername},
 	{name: "keep ignoring the names of servers", keep: keepIgnoringHostNames},
 	{name: "keep accepting any audience", keep: keepAcceptingAudiences},

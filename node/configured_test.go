@@ -230,7 +230,7 @@ func TestUpgradeKeepsEarlierResults(t *testing.T) {
 		"a closed node":             {settings: users},
 		"no invented name":          {users + "mqtt.allow_anonymous=true auth.user.unknown=refuse", "auth.user.anonymous=refuse"},
 		"a stated policy":           {settings: users + "mqtt.allow_anonymous=true auth.user.anonymous=ignore"},
-		"a CA of a login server":    {"plugins.loaded=auth_http auth.http.auth_req=https://127.0.0.1:1/login auth.http.ssl.cacertfile=" + ca, "auth.http.ssl.verify=verify_ca"},
+		"a CA of a login server":    {"plugins.loaded=auth_http auth.http.auth_req.answer=auto auth.http.auth_req=https://127.0.0.1:1/login auth.http.ssl.cacertfile=" + ca, "auth.http.ssl.verify=verify_ca"},
 		"a tiebreaker":              {"cluster.role=tiebreaker plugins.loaded=auth_jwt auth.jwt.pubkey=" + ca, "auth.jwt.audience=*"},
 		"a CA of a key set":         {settings: "plugins.loaded=auth_jwt auth.jwt.jwks=https://127.0.0.1:1/keys auth.jwt.jwks.ssl.cacertfile=" + ca},
 		"a public key":              {"plugins.loaded=auth_jwt auth.jwt.pubkey=" + ca, "auth.jwt.audience=*"},

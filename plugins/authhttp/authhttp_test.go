@@ -100,7 +100,7 @@ func (w *web) serve(a http.ResponseWriter, r *http.Request) {
 			http.Error(a, `{"result":"deny"}`, http.StatusUnauthorized)
 			return
 		}
-		fmt.Fprint(a, "welcome")
+		fmt.Fprint(a, "ok")
 	}
 }
 

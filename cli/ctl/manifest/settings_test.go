@@ -311,7 +311,7 @@ func TestSettingsOfSingleNodes(t *testing.T) {
 	}
 
 	// Only one of these values differs from its default.
-	change := api.PluginSettingsChange{Node: "n1@127.0.0.1", Set: map[string]string{"auth.http.request.timeout": "9s", "auth.http.pool_size": "64", "auth.http.auth_req.answer": "status"}}
+	change := api.PluginSettingsChange{Node: "n1@127.0.0.1", Set: map[string]string{"auth.http.request.timeout": "9s", "auth.http.pool_size": "64", "auth.http.auth_req.answer": "auto"}}
 	testkit.Must(t, apiclient.Do(f.client.Lacewing.ChangePluginSettings(t.Context(), "auth_http", change)))
 	exported, warnings := f.export()
 	if strings.Count(warnings, "differs between") != 1 {

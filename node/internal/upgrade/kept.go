@@ -11,9 +11,6 @@ import (
 // Release 0.11.0 and earlier ones ignored some settings, and skipped some checks. Where today's result would open the node or lock out
 // its clients, a step states the earlier result as a setting.
 
-// formatOf012 is the format of a directory that release 0.12.0 has served.
-const formatOf012 = 4
-
 // CredentialsFile, in the data directory, records the configured credentials. No earlier release has it, and a start writes it only after
 // it has raised the format.
 const CredentialsFile = "credentials.configured"

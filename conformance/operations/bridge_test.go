@@ -108,3 +108,28 @@ func startWithRemoteBroker(t *testing.T, cl *clustertest.Cluster) (members []*cl
 	cl.Start(members...)
 	return members, remote, recorder
 }
+
+// A node that is down while a bridge is deleted and created again cannot take that for an edit.
+func TestNodeThatMissedTheDeletionOfABridge(t *testing.T) {
+	simcluster.RunBubble(t, "bridge", func(t *testing.T) {
+		cl := clustertest.Simulated.New(t, 4, "cluster.heartbeat=", "cluster.start_wait=10s")
+		members, remote, recorder := startWithRemoteBroker(t, cl)
+		cl.AwaitCopies(3, members...)
+		members[0].MustCtl("bridges", "add", "hub", "address="+remote.MQTT, "username=old", "forwards=up/#")
+		members[0].AwaitCtl("running", "bridges", "list")
+		holder := members[slices.IndexFunc(members, func(n *clustertest.Node) bool { return n.HasLogged("this node now runs the bridge") })]
+		other := cl.Others(holder)[0]
+		holder.MustCtl("bridges", "stop", "hub")
+		testkit.Must(t, holder.Connect("sensor").Publish("up/a", 1, false, "old"))
+		testkit.Must(t, cl.Stop(holder))
+		other.MustCtl("bridges", "delete", "hub")
+		other.MustCtl("bridges", "add", "hub", "address="+remote.MQTT, "forwards=up/#")
+		cl.Start(holder)
+		holder.AwaitProbe("/readyz", "ok")
+		holder.AwaitCtl("another destination", "bridges", "dead-letters", "list", "hub")
+		testkit.Must(t, holder.Connect("sensor").Publish("up/a", 1, false, "new"))
+		if m, err := recorder.Message(); err != nil || m.Payload != "new" {
+			t.Errorf("got %+v, %v; want only the new message", m, err)
+		}
+	})
+}

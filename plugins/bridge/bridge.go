@@ -41,6 +41,7 @@ type bridge struct {
 	// Guarded by plugin.mu.
 	settings      *settings // nil if this node's configuration does not define the bridge
 	definition    string    // the stored record from which settings was read, if any
+	deletion      string    // see outbox.Destination; read together with definition
 	restored      bool      // the outbox still has the filters it had before the node started
 	ranHere       bool      // the bridge may have run here, so messages queued here can be overtaken
 	forwarding    []string
@@ -111,10 +112,12 @@ type queueSettings struct {
 	Forwards []string `json:"forwards,omitempty"`
 	MaxLen   int      `json:"max_len,omitempty"`
 	MaxBytes int64    `json:"max_bytes,omitempty"`
+	// Destination is the digest of the address and the username. It is empty in a lease of release 0.12.0.
+	Destination string `json:"destination,omitempty"`
 }
 
 func (q queueSettings) equal(other queueSettings) bool {
-	return slices.Equal(q.Forwards, other.Forwards) && q.MaxLen == other.MaxLen && q.MaxBytes == other.MaxBytes
+	return slices.Equal(q.Forwards, other.Forwards) && q.MaxLen == other.MaxLen && q.MaxBytes == other.MaxBytes && q.Destination == other.Destination
 }
 
 // plan is the desired state of a bridge: its settings with the overrides applied.
@@ -123,6 +126,7 @@ type plan struct {
 	subscriptions map[string]int
 	settings      *settings // nil if this node does not have them
 	known         bool      // configured on this node, or on the node that runs the bridge
+	abandoned     bool      // no node is known to have the settings, so nothing sends the queue
 	started       bool      // messages are queued for the bridge
 	stopped       bool      // the bridge must not connect
 	elsewhere     bool      // another node runs the bridge
@@ -179,6 +183,8 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	if !here && !l.Since.IsZero() {
 		p.queueSettings, p.known, p.started, p.elsewhere = l.queueSettings, true, true, true
 	}
+	p.abandoned = synced && b.settings == nil && b.definition == "" && (!p.elsewhere || l.Node == "")
+	b.declareDestination(p, synced)
 	before := b.plan.Swap(&p)
 	if p.known {
 		b.queue.Limit(p.MaxLen, p.MaxBytes)
@@ -193,6 +199,10 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 
 	if !here || !p.started || p.stopped {
 		b.disconnect()
+	}
+	if b.queue.HasOldMessages() {
+		b.queue.Hold()
+		return
 	}
 	if p.elsewhere {
 		b.session = session{}
@@ -210,6 +220,18 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 		b.client.Store(startClient(b))
 	} else if c != nil && !maps.Equal(before.subscriptions, p.subscriptions) {
 		c.notifyPlanChanged()
+	}
+}
+
+// declareDestination tells the queue where its messages go.
+func (b *bridge) declareDestination(p plan, synced bool) {
+	switch {
+	case p.abandoned:
+		b.queue.Abandon()
+	case b.settings != nil:
+		b.queue.SendTo(outbox.Destination{Digest: b.settings.Destination, Deletion: b.deletion})
+	case synced && p.Destination != "":
+		b.queue.SendTo(outbox.Destination{Digest: p.Destination, Deletion: b.deletion})
 	}
 }
 

@@ -71,7 +71,9 @@ func Check(base *config.Config, bridge string, values map[string]string) error {
 
 // loadDefinition applies the stored definition, unless the node's configuration has the bridge. plugin.mu is held.
 func (b *bridge) loadDefinition(base *config.Config) {
-	text := outbox.Read(b.env.Store)[definitionPrefix+b.name]
+	records := outbox.Read(b.env.Store)
+	text := records[definitionPrefix+b.name]
+	b.deletion = records.LastDeletion(b.queue.Name())
 	isConfigured := b.settings != nil && b.definition == ""
 	if text == b.definition || isConfigured && b.settings.address != "" {
 		return
@@ -168,7 +170,7 @@ func (p *plugin) DeleteBridge(ctx context.Context, bridge string) error {
 			return err
 		}
 	}
-	return nil
+	return outbox.RecordDeletion(ctx, p.env.Store, outboxPrefix+bridge)
 }
 
 // TestBridge implements plugins.Bridging.

@@ -6,6 +6,7 @@ package bridge
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -40,7 +41,8 @@ const (
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
 		Name: name, Description: "Bridges to other MQTT brokers", Default: true, Keys: keys(),
-		New: func() plugins.Plugin { return &plugin{} },
+		New:      func() plugins.Plugin { return &plugin{} },
+		Unloaded: func(env plugins.Env) plugins.Connecting { return outbox.NewLeftovers(env, plugins.KindBridge) },
 
 		NoAccessControl: true,
 	}
@@ -171,6 +173,12 @@ func (p *plugin) Health() (all []plugins.Outage) {
 		if c := b.client.Load(); c != nil {
 			all = append(all, c.health()...)
 			all = append(all, b.queue.RejectionHealth(b.title)...)
+		}
+		if b.plan.Load().abandoned && b.queue.Info().Len > 0 {
+			all = append(all, plugins.Outage{
+				What: "definition of " + b.title, Message: b.title + " has queued messages and is not configured", Missing: true,
+				Why: errors.New("configure the bridge again, or delete its queued messages"),
+			})
 		}
 		all = append(all, b.queue.DeadLetterHealth(b.title)...)
 	}

@@ -221,7 +221,10 @@ func readSettings(cfg *config.Config, name string) *settings {
 		return packet.MaxRemaining
 	}
 	s := &settings{
-		queueSettings: queueSettings{cfg.List(p + "forwards"), cfg.Int(p + "queue.max_len"), outbox.MaxBytes(cfg, p+"queue")},
+		queueSettings: queueSettings{
+			Forwards: cfg.List(p + "forwards"), MaxLen: cfg.Int(p + "queue.max_len"), MaxBytes: outbox.MaxBytes(cfg, p+"queue"),
+			Destination: outbox.Digest(cfg.String(p+"address"), cfg.String(p+"username")),
+		},
 		subscriptions: map[string]int{}, config: cfg, key: "bridge." + name,
 
 		address: cfg.String(p + "address"), clientID: expand("client_id"), username: cfg.String(p + "username"),

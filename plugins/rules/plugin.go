@@ -279,7 +279,7 @@ func (e *Engine) loadSinks(s, old *ruleSet, view raftstore.View) (same bool) {
 	for name, def := range s.sinks {
 		settings[name] = def.Settings
 	}
-	_ = e.Apply(settings) // a sink reports its invalid settings through Health, and keeps queuing rows
+	_ = e.Apply(settings, view) // a sink reports its invalid settings through Health, and keeps queuing rows
 	return false
 }
 

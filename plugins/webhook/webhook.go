@@ -48,9 +48,8 @@ type webHook struct {
 	unhook  map[string]func() // by event
 	unwatch func()
 
-	mu           sync.Mutex
-	finished     bool // Stop has been called; guarded by mu
-	hasOldEvents bool // the queue begins with events for another URL; guarded by mu
+	mu       sync.Mutex
+	finished bool // Stop has been called; guarded by mu
 }
 
 // sender is a running sender with the settings that it uses.
@@ -71,34 +70,12 @@ func (w *webHook) Start(ctx context.Context, env plugins.Env) error {
 		return err
 	}
 	w.unwatch = outbox.Go(func(ctx context.Context) {
-		w.clearOldEvents(ctx)
 		for periodic.Sleep(ctx, periodic.Until(time.Second)) {
 			w.queue.Look(time.Now())
 			w.syncSender()
 		}
 	})
 	return nil
-}
-
-// clearOldEvents starts the sender when the queue has no events for another URL any more.
-func (w *webHook) clearOldEvents(ctx context.Context) {
-	w.mu.Lock()
-	isDone := !w.hasOldEvents
-	w.mu.Unlock()
-	for !isDone {
-		var err error
-		if isDone, err = w.setAsideOldEvents(ctx); err != nil {
-			w.queue.Failed(err)
-			periodic.Sleep(ctx, time.Second)
-		}
-		if w.queue.Look(time.Now()); ctx.Err() != nil {
-			return
-		}
-	}
-	w.mu.Lock()
-	w.hasOldEvents = false
-	w.mu.Unlock()
-	w.syncSender()
 }
 
 // Configure implements plugins.Configurer, so that no event is missed during a change of configuration. Queued events
@@ -111,9 +88,8 @@ func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 	if err := backend.CheckNotSelf(w.env, cfg, urlKey, s.url); err != nil {
 		return err
 	}
-	if w.current.Swap(s) == nil {
-		w.hasOldEvents = w.hasEventsForAnotherURL(s.url)
-	}
+	w.current.Store(s)
+	w.queue.SendTo(outbox.Destination{Digest: digestOf(s.url)})
 	w.queue.Limit(cfg.Int("web.hook.queue.max_len"), outbox.MaxBytes(cfg, "web.hook.queue"))
 	w.queue.ConfigureDeadLetters(cfg, "web.hook")
 	for event, hooks := range w.hooks() { // an event without rules gets no hook, so it costs nothing
@@ -129,7 +105,7 @@ func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 	return nil
 }
 
-// Stop implements plugins.Plugin. Queued events are sent after the next start, but see leftover.go.
+// Stop implements plugins.Plugin. Queued events are sent after the next start, unless it has another URL.
 func (w *webHook) Stop(context.Context) error {
 	for _, unhook := range w.unhook {
 		unhook()
@@ -147,10 +123,10 @@ func (w *webHook) Stop(context.Context) error {
 func (w *webHook) syncSender() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.hasOldEvents || w.finished {
+	if w.queue.HasOldMessages() || w.finished {
 		return
 	}
-	w.recordURL()
+	w.queue.SendTo(outbox.Destination{Digest: digestOf(w.current.Load().url)}) // the URL may have changed while old events were set aside
 	var r record
 	outbox.Read(w.env.Store).Get(name, &r)
 	if s := w.sender.Load(); s != nil && (r.Stopped || s.settings != w.current.Load()) {

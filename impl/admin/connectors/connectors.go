@@ -10,6 +10,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -89,6 +90,9 @@ func (s *Service) answerConnectors(q admin.Queries) {
 func (s *Service) connector(c plugins.Connector) api.Connector {
 	if c.State == plugins.StateStopped && s.cluster.Config().IsTiebreaker() {
 		c.State = plugins.StateStandby // the servers run it, and say whether it has been stopped
+	}
+	if c.State == plugins.StateRemoved && c.Queue > 0 {
+		c.Error, c.ErrorAt = "it is not configured on this node, so nothing sends its queue; configure it again, or delete the queued messages", time.Time{}
 	}
 	row := api.Connector{
 		Node: s.cluster.NodeName(), Kind: api.ConnectorKind(c.Kind), Name: c.Name, State: api.ConnectorState(c.State), Address: conv.NonZero(c.Address),

@@ -113,6 +113,13 @@ func (s *Service) RemoveDeadLetters(ctx context.Context, kind, name string, whic
 	return out, nil
 }
 
+// hasOnlyLeftovers reports whether this node has dead letters of a connector that it no longer has.
+func (s *Service) hasOnlyLeftovers(kind, name string) bool {
+	return slices.ContainsFunc(s.cluster.Plugins.Connectors(), func(c plugins.Connector) bool {
+		return c.Kind == kind && c.Name == name && c.State == plugins.StateRemoved && c.DeadLetters > 0
+	})
+}
+
 func (s *Service) answerDeadLetters(q admin.Queries) {
 	own := s.cluster.Plugins
 	askDeadLetters.Answer(q, func(ctx context.Context, a deadLetterQuery) (*plugins.DeadLetterPage, error) {
@@ -126,7 +133,12 @@ func (s *Service) answerDeadLetters(q admin.Queries) {
 		ctx, cancel := context.WithTimeout(ctx, admin.ChangeTimeout*3/4) // so that the caller still learns the count
 		defer cancel()
 		remove := own.DeleteDeadLetters
-		if c.Retry {
+		switch {
+		case c.Retry && s.hasOnlyLeftovers(c.Kind, c.Name):
+			r.Found = true
+			r.Error = fmt.Sprintf("node %s has no such %s, so nothing would send them; configure it first", s.cluster.NodeName(), strings.ReplaceAll(c.Kind, "_", " "))
+			return r, nil
+		case c.Retry:
 			remove = own.RetryDeadLetters
 		}
 		n, err := remove(ctx, c.Kind, c.Name, c.IDs)

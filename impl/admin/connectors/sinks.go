@@ -104,7 +104,7 @@ func (s *Rules) DeleteSink(ctx context.Context, name string) error {
 	if s.checkNotInFile(ctx, what) != nil { // a file's sink of that name stays stopped
 		return nil
 	}
-	return admin.StoreError(e.ForgetStop(ctx, name))
+	return admin.StoreError(errors.Join(e.RecordDeletion(ctx, name), e.ForgetStop(ctx, name)))
 }
 
 // usersOfSinks returns the names of the rules that use each sink.

@@ -168,20 +168,6 @@ func (q *Queue) DeadLetter(from *engine.Outbox, m *engine.Message, why error, cf
 	return nil
 }
 
-// SetAside moves entries that [engine.Outbox.Read] has returned to the dead letters, although no remote system has rejected them.
-func (q *Queue) SetAside(entries []engine.OutboxEntry, reason string) (err error) {
-	var moved []uint64
-	for _, x := range entries {
-		if err = q.dead.Transfer(plugins.NewDeadLetter(x.Message, reason, nil)); err != nil {
-			break
-		}
-		moved = append(moved, x.Seq)
-	}
-	q.Delete(moved...)
-	q.deadLettered.Add(int64(len(moved)))
-	return err
-}
-
 // OpenLocal is [Open] for a queue whose consumer is in this node. summary explains its dead letters in their alarm.
 func OpenLocal(env plugins.Env, name, summary string) *Queue {
 	q := Open(env, name)

@@ -52,6 +52,7 @@ type Queue struct {
 	*engine.Outbox
 	Sent, Received, Late atomic.Int64
 
+	old          oldMessages
 	dead         *engine.Outbox
 	deadLettered atomic.Int64
 	deadAlarm    bool   // owned by Look
@@ -114,6 +115,7 @@ func (q *Queue) Read(ctx context.Context, limit, maxBytes int) ([]engine.OutboxE
 
 // Close clears the alarms. Queued messages and dead letters remain.
 func (q *Queue) Close() {
+	q.stopSettingAside()
 	q.alarms.Clear(alarm.OutboxDrops.IDFor(q.Name()))
 	q.alarms.Clear(alarm.DeadLetters.IDFor(q.Name()))
 	q.dead.PassOn("")

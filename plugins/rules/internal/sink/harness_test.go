@@ -53,7 +53,7 @@ func start(t testing.TB, s Settings) *harness {
 func (h *harness) change(more Settings) {
 	h.t.Helper()
 	maps.Copy(h.settings, more)
-	testkit.Must(h.t, h.set.Apply(map[string]Settings{"s": h.settings}))
+	testkit.Must(h.t, h.set.Apply(map[string]Settings{"s": h.settings}, h.set.env.Store.View()))
 }
 
 func (h *harness) steer(verb string) {

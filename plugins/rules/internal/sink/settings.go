@@ -18,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
 
 // Settings are the keys that follow "sink.NAME." in a configuration file, including "type". An HTTP header may also be
@@ -206,6 +207,11 @@ func (s *settings) server() string {
 
 // address identifies the server without secrets. The path of an HTTP URL is often one.
 func (s *settings) address() string { return s.url.Scheme + "://" + s.url.Host }
+
+// digest identifies where the rows go: the server, and the table, topic or path there.
+func (s *settings) digest() string {
+	return outbox.Digest(s.kind.name, s.url.String(), s.username, s.raw["sql"], s.raw["line"], s.raw["topic"], s.raw["path"])
+}
 
 // Check validates settings without any I/O. Its error contains no secret.
 func Check(s Settings) error {

@@ -20,6 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // A consumer empties the queue of a sink.
@@ -77,8 +78,9 @@ func (s *Set) list() []*Sink {
 }
 
 // Apply replaces the definitions of all sinks. Sinks whose settings are unchanged are not disturbed. It does not wait for
-// any server. A sink with invalid settings keeps queuing rows; the errors of those sinks are joined.
-func (s *Set) Apply(all map[string]Settings) error {
+// any server. A sink with invalid settings keeps queuing rows; the errors of those sinks are joined. view is the version of the metadata
+// from which the definitions come.
+func (s *Set) Apply(all map[string]Settings, view raftstore.View) error {
 	s.changing.Lock()
 	for name := range all {
 		s.Get(name)
@@ -87,6 +89,12 @@ func (s *Set) Apply(all map[string]Settings) error {
 	for _, k := range s.list() {
 		if err := k.define(all[k.name]); err != nil {
 			errs = append(errs, fmt.Errorf("sink %s: %w", k.name, err))
+		}
+		k.destination.Deletion = outbox.ReadView(view).LastDeletion(k.queue.Name())
+		if all[k.name] == nil {
+			k.queue.Abandon()
+		} else if k.status.Load().settings != nil {
+			k.queue.SendTo(k.destination)
 		}
 	}
 	s.changing.Unlock()
@@ -108,6 +116,11 @@ func (s *Set) ForgetStop(ctx context.Context, name string) error {
 	return outbox.Write(ctx, s.env.Store, key, record{})
 }
 
+// RecordDeletion tells the nodes that are down that a sink has been deleted.
+func (s *Set) RecordDeletion(ctx context.Context, name string) error {
+	return outbox.RecordDeletion(ctx, s.env.Store, plugins.QueueName(plugins.KindSink, name))
+}
+
 // reconcile starts and stops consumers, and updates rates and alarms.
 func (s *Set) reconcile() {
 	s.changing.Lock()
@@ -124,7 +137,10 @@ func (s *Set) reconcile() {
 	for _, k := range s.list() {
 		var r record
 		records.Get(k.queue.Name(), &r)
-		k.run(!r.Stopped && k.isNeeded())
+		if k.status.Load().settings != nil { // they may have changed while old rows were set aside
+			k.queue.SendTo(k.destination)
+		}
+		k.run(!r.Stopped && k.isNeeded() && !k.queue.HasOldMessages())
 		k.queue.Look(time.Now())
 	}
 }
@@ -219,6 +235,8 @@ type Sink struct {
 	purged  bool                   // since the consumer last started; guarded by Set.changing
 	deleted bool                   // its definition has been removed; guarded by Set.changing
 
+	destination outbox.Destination // of the latest valid settings; guarded by Set.changing
+
 	series string // new at each start
 	count  atomic.Uint64
 	shares tenantShares
@@ -283,6 +301,7 @@ func (k *Sink) define(raw Settings) (err error) {
 	}
 	k.update(func(st *status) { st.raw, st.settings, st.problem = raw, s, err })
 	if s != nil {
+		k.destination.Digest = s.digest()
 		cfg := s.config
 		k.setLimits(limits{cfg.Int(prefix + "queue.max_len"), outbox.MaxBytes(cfg, prefix+"queue"), cfg.String(prefix+"when_full") == "refuse"})
 		k.queue.ConfigureDeadLetters(cfg, instance)
@@ -503,6 +522,8 @@ func (k *Sink) describe() plugins.Connector {
 		c.State, c.Error = plugins.StateAway, cfg.Hide(s.problem.Error())
 	case s.raw == nil:
 		c.State = plugins.StateRemoved
+	case k.queue.HasOldMessages():
+		c.State = plugins.StateConnecting
 	default:
 		c.State = plugins.StateStopped
 	}

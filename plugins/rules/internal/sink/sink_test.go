@@ -149,8 +149,8 @@ func TestRecreatedSinkHasNewCounters(t *testing.T) {
 	h := start(t, settings)
 	h.set.Get("s").queue.Sent.Add(3)
 	h.set.Get("s").queue.Drop(1, errFull)
-	testkit.Must(t, h.set.Apply(nil))
-	testkit.Must(t, h.set.Apply(map[string]Settings{"s": settings}))
+	testkit.Must(t, h.set.Apply(nil, h.set.env.Store.View()))
+	testkit.Must(t, h.set.Apply(map[string]Settings{"s": settings}, h.set.env.Store.View()))
 	if c := h.state(); c.Sent != 0 || c.Dropped != 0 {
 		t.Errorf("got %+v", c)
 	}
@@ -173,7 +173,7 @@ func TestFullQueue(t *testing.T) {
 	if c := h.state(); k.Full("") || c.Queue != 4 || c.Dropped != 3 {
 		t.Errorf("got %+v", c)
 	}
-	testkit.Must(t, h.set.Apply(nil))
+	testkit.Must(t, h.set.Apply(nil, h.set.env.Store.View()))
 	if c := h.set.Connectors(); len(c) != 1 || c[0].State != plugins.StateRemoved || c[0].Queue != 4 {
 		t.Errorf("got %+v", c)
 	}

@@ -37,11 +37,12 @@ type aclCache struct {
 	// The entries are valid while Engine.aclChanges equals changes, and beyond that as decided by catchUp.
 	changes uint64
 	epoch   uint32
+	logins  uint32        // number of logins that have emptied it
 	cleared atomic.Uint32 // incremented when entries are invalidated, which ends the permits that were made from them
 
 	published recentTopics // for dry runs: the allowed topics that have no entry
 
-	access atomic.Pointer[clientAccess] // data from the login and from ACL sources; nil if there is none
+	access atomic.Pointer[clientAccess] // data from ACL sources; nil if there is none
 }
 
 type aclEntry struct {
@@ -178,7 +179,7 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options permission
 		b.described = c
 	}
 	b.answers = packetAnswers{cache: &c.acl, now: b.now, until: math.MaxInt64}
-	loginRules := c.loginRules()
+	loginRules := c.login().rules
 	d := e.decide(permission.Principal{Client: &b.info, Rules: loginRules}, permission.Request{Name: topic, Action: action, Options: options}, &b.answers)
 	if d.Stage == permission.Unanswered {
 		b.unknown = b.answers.lookup
@@ -266,7 +267,7 @@ func (e *Engine) authorized(c *ClientInfo, r permission.Request) bool {
 	conn := e.connOf(c.ClientID)
 	// After a takeover by another user, the old user's will and the new user's packets have the same client ID.
 	if w := e.willsInProgress.of(c.ClientID); w != nil && (conn == nil || conn.username != c.Username || conn.username == w.info.Username) {
-		allow, q := e.permitted(w.info, &w.acl, r, b.now)
+		allow, q := e.permitted(w.info, w.loginRules(), &w.acl, r, b.now)
 		if q != nil {
 			q.markPending(&w.acl)
 		}
@@ -281,7 +282,7 @@ func (e *Engine) authorized(c *ClientInfo, r permission.Request) bool {
 		return allow
 	}
 	var noCache atomic.Pointer[aclCache]
-	allow, _ := e.permitted(c, &noCache, r, b.now)
+	allow, _ := e.permitted(c, nil, &noCache, r, b.now)
 	return allow
 }
 

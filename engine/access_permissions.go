@@ -26,10 +26,12 @@ func (x *subject) mayHideTopics() bool { return !x.who.Exempt && !x.s.e.followsO
 // rulesVersion returns a number that changes with everything that a permission.Listing for c is made of.
 func (c *Conn) rulesVersion() uint64 {
 	version := c.l.e.aclChanges.Load()
-	if a, h := accessOf(&c.acl); h != nil {
+	if a, h := accessOf(&c.acl); a != nil {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		version += h.changes
+		if version += uint64(a.logins); h != nil {
+			version += h.changes
+		}
 	}
 	return version
 }

@@ -38,10 +38,10 @@ func (e *Engine) principalOf(c *ClientInfo, loginRules Authorizer) permission.Pr
 }
 
 // permitted is like Conn.allowed, but for a client that need not be connected. It does not cache decisions, and uses p
-// only for the login's rules and the results of ACL sources.
-func (e *Engine) permitted(c *ClientInfo, p *atomic.Pointer[aclCache], r permission.Request, now int64) (allow bool, q *aclLookup) {
+// only for the results of ACL sources.
+func (e *Engine) permitted(c *ClientInfo, loginRules Authorizer, p *atomic.Pointer[aclCache], r permission.Request, now int64) (allow bool, q *aclLookup) {
 	answers := &packetAnswers{cache: p, now: now}
-	allow = e.decide(e.principalOf(c, loginRulesOf(p)), r, answers).Verdict == Allow
+	allow = e.decide(e.principalOf(c, loginRules), r, answers).Verdict == Allow
 	return allow, answers.lookup
 }
 
@@ -81,7 +81,7 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 	}
 	var loginRules Authorizer
 	if conn := e.connOf(c.ClientID); conn != nil && conn.username == c.Username {
-		loginRules = conn.loginRules()
+		loginRules = conn.login().rules
 	}
 	out := e.PredictLogin(ctx, *c, loginRules).decide(permission.Request{Name: topic, Action: action})
 	return out.Verdict == Allow, out.Steps

@@ -88,19 +88,16 @@ func (e *Engine) AccessWaits() []AuthWait {
 	return e.sumWaits(pools)
 }
 
-// clientAccess holds what the login and the ACL sources have returned for one client. It is guarded by the mu of the
+// clientAccess holds what the ACL sources have returned for one client. It is guarded by the mu of the
 // aclCache that points to it.
 type clientAccess struct {
-	loginRules Authorizer // Decision.Rules of the login; may be nil
-	attributes *Attributes
-	lease      *lease          // nil if the login does not expire
-	answers    []answer        // sorted; see clientAccess.search
-	verdicts   []cachedVerdict // TopicSource results for the current packet; older results are in the decision cache
-	outages    []outage        // at most one for each source
-	answered   []*source       // the sources that have answered for this connection
-	cleaned    uint64          // number of CleanACL calls for this client
-	changes    uint64          // number of changes of loginRules and of the lists among answers
-	pending    *aclLookup
+	answers  []answer        // sorted; see clientAccess.search
+	verdicts []cachedVerdict // TopicSource results for the current packet; older results are in the decision cache
+	outages  []outage        // at most one for each source
+	answered []*source       // the sources that have answered for this connection
+	cleaned  uint64          // number of CleanACL calls for this client
+	changes  uint64          // number of changes of the lists among answers
+	pending  *aclLookup
 }
 
 // cachedVerdict is the result of a TopicSource for one action and topic.
@@ -129,19 +126,6 @@ func accessOf(p *atomic.Pointer[aclCache]) (*aclCache, *clientAccess) {
 	}
 	return nil, nil
 }
-
-// loginRulesOf returns the rules that came with the login whose cache is in p, or nil.
-func loginRulesOf(p *atomic.Pointer[aclCache]) Authorizer {
-	a, h := accessOf(p)
-	if h == nil {
-		return nil
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return h.loginRules
-}
-
-func (c *Conn) loginRules() Authorizer { return loginRulesOf(&c.acl) }
 
 // Concerns implements permission.Source.
 func (s *source) Concerns(c *ClientInfo, action Action) bool {
@@ -508,7 +492,7 @@ func (e *Engine) checkAccess(
 		allowed = conn.allowed(b, action, topic, 0)
 		q, b.unknown = b.unknown, nil
 	} else {
-		allowed, q = e.permitted(c, cache, permission.Request{Name: topic, Action: action}, b.now)
+		allowed, q = e.permitted(c, nil, cache, permission.Request{Name: topic, Action: action}, b.now)
 	}
 	code := packet.NotAuthorized
 	switch {

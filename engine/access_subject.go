@@ -11,32 +11,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 )
 
-// lastLogin is what the access rules need to know about an offline client, apart from its names and its zone.
-type lastLogin struct {
-	requestedAt int64 // see Conn.requestedAt
-
-	peer                                  netip.Addr
-	superuser, foldUsername, foldClientID bool
-	leftForShutdown                       bool // see Engine.AnnounceShutdown
-	unverified                            bool
-	verified                              Names
-	account                               Account
-	cert                                  *PeerCert // without DER
-	attributes                            *Attributes
-	rules                                 Authorizer // Decision.Rules
-}
-
-// summarizeLogin returns the lastLogin of a connection that is ending. It takes only leaf locks.
-func (c *Conn) summarizeLogin() *lastLogin {
-	l := &lastLogin{peer: c.info.Peer.Addr(), superuser: c.superuser, foldUsername: c.foldUsername, foldClientID: c.foldClientID}
-	if cert := c.info.PeerCert; cert != nil {
-		l.cert = &PeerCert{CommonName: cert.CommonName, Subject: cert.Subject}
-	}
-	l.attributes, l.rules, l.requestedAt = c.attributes(), c.loginRules(), c.requestedAt
-	l.verified, l.unverified, l.account = c.verified, c.unverified, c.account
-	return l
-}
-
 // sessionAccess has what few sessions need. It is apart from Session, which would otherwise outgrow its size class.
 type sessionAccess struct {
 	left     atomic.Pointer[aclCache] // has the answers of the sources while the client is offline, or is nil
@@ -80,11 +54,11 @@ type subject struct {
 func (c *Conn) subject() *subject {
 	x := &subject{s: c.session, conn: c, isComplete: true, policy: c.l.e.policy(), answers: lastAnswers{&c.acl}}
 	c.describeTo(&x.info)
-	x.who = permission.Principal{Client: &x.info, Rules: c.loginRules(), Exempt: c.bypassesRules(), WideFilters: c.l.e.grantsWideFilters(c.zone.load())}
+	x.who = permission.Principal{Client: &x.info, Rules: c.login().rules, Exempt: c.bypassesRules(), WideFilters: c.l.e.grantsWideFilters(c.zone.load())}
 	return x
 }
 
-func (c *Conn) bypassesRules() bool { return c.superuser || !c.zone.load().EnableACL }
+func (c *Conn) bypassesRules() bool { return c.login().superuser || !c.zone.load().EnableACL }
 
 // subjectOf describes the client of s.
 func (e *Engine) subjectOf(s *Session) *subject {
@@ -105,9 +79,8 @@ func (e *Engine) subjectOf(s *Session) *subject {
 		x.who = e.principalOf(info, nil)
 		return x
 	}
-	info.Peer, info.Superuser, info.PeerCert, info.Attributes = netip.AddrPortFrom(l.peer, 0), l.superuser, l.cert, l.attributes
-	info.FoldUsername, info.FoldClientID = l.foldUsername, l.foldClientID
-	info.UnverifiedUsername = l.unverified && e.settings.Load().VerifyUsernames
+	info.Peer, info.PeerCert = netip.AddrPortFrom(l.peer, 0), l.cert
+	l.describeTo(e, info)
 	x.who = e.principalOf(info, l.rules)
 	return x
 }

@@ -51,12 +51,12 @@ func (e *Engine) AttributesByName(c *ClientInfo) *Attributes {
 // attributesDeny reports whether a restored copy of the will might be allowed although the client's real attributes, or the
 // denials for its unverified username, deny it.
 func (c *Conn) attributesDeny(b *Batch, hs *handshake, w *will) bool {
-	actual := c.attributes()
-	if actual == nil && c.zone.load().attributes == nil && c.loginRules() == nil && !c.hasUnverifiedUsername() {
+	actual := c.login().attributes
+	if actual == nil && c.zone.load().attributes == nil && c.login().rules == nil && !c.login().hasUnverifiedUsername(c.l.e) {
 		return false
 	}
 	info := c.describeAdmitted(hs)
-	allow, q := b.e.permitted(&info, &c.acl, w.request(), b.now)
+	allow, q := b.e.permitted(&info, c.login().rules, &c.acl, w.request(), b.now)
 	if q == nil {
 		return !allow
 	}

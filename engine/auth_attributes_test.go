@@ -55,7 +55,7 @@ func TestMountpointWithAttribute(t *testing.T) {
 		if site, _ := login.seen.Get("site"); site != "%c" || c.mountpoint != want {
 			t.Errorf("password %q: the login saw the site %q, and the mountpoint is %q, want %q", password, site, c.mountpoint, want)
 		}
-		if got := permission.RenewAttributes(c.attributes(), nil).Map(); got["site"] != "%c" || got["id"] != "c" {
+		if got := permission.RenewAttributes(c.login().attributes, nil).Map(); got["site"] != "%c" || got["id"] != "c" {
 			t.Errorf("after a re-authentication without attributes: got %v", got)
 		}
 	}
@@ -88,7 +88,7 @@ func TestZoneWithoutAuthenticators(t *testing.T) {
 	w := newWorld(t, zone(func(z *Zone) { z.SkipAuthenticators = true }))
 	w.e.AddAuthenticator("login", 0, &attributeLogin{})
 	w.connect(packet.V5, "c", withPassword("south"))
-	if c := w.e.connOf("c"); !c.anonymous || c.attributes() != nil {
+	if c := w.e.connOf("c"); !c.login().anonymous || c.login().attributes != nil {
 		t.Error("the authenticator was called")
 	}
 }

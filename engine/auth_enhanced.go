@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -104,8 +103,8 @@ func (c *Conn) applyAuthStep(b *Batch, hs *handshake, step AuthStep) Next {
 		return Stop
 	}
 	c.hs = nil
-	step.Decision.Attributes = permission.RenewAttributes(c.attributes(), step.Decision.Attributes)
-	c.applyLogin(step.Decision)
+	c.setLogin(c.login().renewed(&step.Decision))
+	c.setLease(step.Decision.Until)
 	c.recheckReauthenticated(b)
 	b.described = nil
 	return c.sendAuth(b, packet.Auth{Code: packet.Success, Method: c.method, Data: step.Data})

@@ -6,8 +6,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// lease disconnects a client when its login expires; see Decision.Until. Few clients have one, so it is stored in
-// clientAccess rather than in every Conn.
+// lease disconnects a client when its login expires; see Decision.Until.
 type lease struct {
 	c     *Conn
 	until int64 // instant of expiry
@@ -16,6 +15,9 @@ type lease struct {
 }
 
 func (x *lease) fire(b *Batch) {
+	if x.c.lease.Load() != x { // recheckLease can set the timer of a lease that is being replaced
+		return
+	}
 	if until := min(x.until, b.e.timeline.FromSystem(x.wall)); b.now < until {
 		b.e.setTimer(&x.timer, until)
 		return
@@ -26,73 +28,36 @@ func (x *lease) fire(b *Batch) {
 // farFuture is the time from which a login counts as never expiring. Later times could overflow an instant.
 var farFuture = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// applyLogin gives the connection the rules, attributes and expiry of d, replacing those of any earlier login.
-func (c *Conn) applyLogin(d Decision) {
-	timed := !d.Until.IsZero() && d.Until.Before(farFuture)
-	if _, h := accessOf(&c.acl); h == nil && d.Rules == nil && d.Attributes == nil && !timed {
+// setLease makes the login of c expire at the given time, or never if that is zero.
+func (c *Conn) setLease(until time.Time) {
+	e := c.l.e
+	c.endLease()
+	if until.IsZero() || !until.Before(farFuture) {
 		return
 	}
-	var next *lease
-	if timed {
-		next = &lease{c: c, until: c.l.e.timeline.At(d.Until), wall: d.Until.UnixNano()}
-		if d.Until == d.Until.Round(0) { // it has no monotonic reading
-			next.until = c.l.e.timeline.FromSystem(next.wall)
-		}
-		next.timer.Owner = next
-		c.l.e.setTimer(&next.timer, next.until)
+	x := &lease{c: c, until: e.timeline.At(until), wall: until.UnixNano()}
+	if until == until.Round(0) { // it has no monotonic reading
+		x.until = e.timeline.FromSystem(x.wall)
 	}
-	a := cacheOf(&c.acl)
-	h := a.ensureAccess()
-	a.mu.Lock()
-	old := h.lease
-	h.loginRules, h.attributes, h.lease = d.Rules, d.Attributes, next
-	h.changes++
-	a.noteRules(d.Rules)
-	a.empty()
-	a.mu.Unlock()
-	if old != nil {
-		c.l.e.wheel.Stop(&old.timer)
-	}
-	if c.ended.Load() { // end may have run before there was a lease to stop
-		c.endLease()
+	x.timer.Owner = x
+	c.lease.Store(x)
+	e.setTimer(&x.timer, x.until)
+	if c.ended.Load() { // end may have run before there was a timer to stop
+		c.lease.Store(nil)
+		e.wheel.Stop(&x.timer)
 	}
 }
 
-// endLease stops the lease timer of a connection that has ended.
+// endLease stops the timer of the lease of c, if there is one.
 func (c *Conn) endLease() {
-	a, h := accessOf(&c.acl)
-	if h == nil {
-		return
-	}
-	a.mu.Lock()
-	old := h.lease
-	h.lease = nil
-	a.mu.Unlock()
-	if old != nil {
+	if old := c.lease.Swap(nil); old != nil {
 		c.l.e.wheel.Stop(&old.timer)
 	}
 }
 
 // recheckLease makes the lease of c, if there is one, compute its deadline again.
 func (c *Conn) recheckLease(b *Batch) {
-	a, h := accessOf(&c.acl)
-	if h == nil {
-		return
+	if x := c.lease.Load(); x != nil {
+		b.e.setTimer(&x.timer, b.now)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if h.lease != nil {
-		b.e.setTimer(&h.lease.timer, b.now)
-	}
-}
-
-// attributes returns the attributes from the client's login, or nil.
-func (c *Conn) attributes() *Attributes {
-	a, h := accessOf(&c.acl)
-	if h == nil {
-		return nil
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return h.attributes
 }

@@ -92,8 +92,8 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 	if p.AppliesBansAndQuotas && c.isBannedAfterLogin(hs, &d, sentID, sentUsername) {
 		return refuse("bans", packet.Banned)
 	}
-	c.username, c.hasUsername, c.superuser = r.Username, r.HasUsername, d.Superuser
-	d.Attributes = r.Attributes.With(d.Attributes)
+	c.username, c.hasUsername = r.Username, r.HasUsername
+	d.Attributes = c.login().attributes
 	if _, code := c.setMountpoint(hs, c.zone.load(), &d); code != packet.Success {
 		return refuse("mountpoint", code)
 	}
@@ -102,7 +102,6 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 		return refuse("tenants", packet.QuotaExceeded)
 	}
 	out.Client, out.Claimant, out.Rules = c.describeAdmitted(hs), *c.claimant(), d.Rules
-	out.Client.Attributes = d.Attributes
 	ofListener, _ := c.bothZones()
 	out.GuardsUsername = l.e.distrustsUsername(r.Username, 0, c.tenant, ofListener)
 	return out

@@ -112,13 +112,13 @@ func FindGrantByName(e *Engine, chosen Names, clients []ClientInfo) (found bool,
 
 // listOwnRules returns the rules from the connection's login and from sources. Some may be nil.
 func (c *Conn) listOwnRules() []Authorizer {
+	all := []Authorizer{c.login().rules}
 	cache, access := accessOf(&c.acl)
 	if access == nil {
-		return nil
+		return all
 	}
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
-	all := []Authorizer{access.loginRules}
 	for _, fetched := range access.lists() {
 		all = append(all, fetched.Rules)
 	}

@@ -170,9 +170,9 @@ func (c *Conn) explainRevocation(clientID string) string {
 	}
 	c.mu.Unlock()
 	return check(Login{
-		AnonymousEnded: c.anonymous && isClosed && !z.Lenient, ConnectedAt: connectedAt,
-		ClientID: clientID, Username: c.username, Tenant: c.tenant.nameOrEmpty(), FoldClientID: c.foldClientID, FoldUsername: c.foldUsername,
-		Addr: c.info.Peer.Addr().Unmap(), Account: c.account, AccountVersion: c.accountVersion, PeerCert: c.info.PeerCert, EnableBan: c.isSubjectToBans(),
+		AnonymousEnded: c.login().anonymous && isClosed && !z.Lenient, ConnectedAt: connectedAt,
+		ClientID: clientID, Username: c.username, Tenant: c.tenant.nameOrEmpty(), FoldClientID: c.login().foldClientID, FoldUsername: c.login().foldUsername,
+		Addr: c.info.Peer.Addr().Unmap(), Account: c.login().account, AccountVersion: c.login().accountVersion, PeerCert: c.info.PeerCert, EnableBan: c.isSubjectToBans(),
 	})
 }
 

@@ -16,7 +16,7 @@ type spellingIndex struct {
 
 // spellingKey returns the key of a connection that has a session, and whether the index has such a connection.
 func (c *Conn) spellingKey() (key string, isIndexed bool) {
-	if !c.foldClientID {
+	if !c.login().foldClientID {
 		return "", false
 	}
 	key = fold.Name(c.session.clientID)

@@ -21,15 +21,10 @@ func (e *Engine) distrustsUsername(username string, verified Names, t *tenant, z
 	return e.settings.Load().VerifyUsernames && e.isUnverified(username, verified, t, z)
 }
 
-// hasUnverifiedUsername returns ClientInfo.UnverifiedUsername.
-func (c *Conn) hasUnverifiedUsername() bool {
-	return c.unverified && c.l.e.settings.Load().VerifyUsernames
-}
-
 // mayImpersonate reports whether c has proved neither of its names, while the last login of s may have proved the same username.
 // sessions.mu is held.
 func (c *Conn) mayImpersonate(s *Session) bool {
-	if !c.hasUnverifiedUsername() || c.verified&NameClientID != 0 {
+	if !c.login().hasUnverifiedUsername(c.l.e) || c.login().verified&NameClientID != 0 {
 		return false
 	}
 	verified, _, isKnown := s.knownLogin()

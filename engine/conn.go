@@ -24,42 +24,34 @@ type Conn struct {
 
 	// These fields are set while CONNECT is handled, before other goroutines can find the connection through its
 	// session. They are constant afterwards, unless noted.
-	session        *Session // guarded by sessions.mu until it is set
-	version        packet.Version
-	cleanStart     bool
-	bridge         bool
-	link           *linkConn // set if the peer is another node; nil for clients
-	superuser      bool
-	problemInfo    bool   // the client accepts reason strings and user properties in all packets [MQTT-3.1.2-29]
-	shaped         bool   // a mountpoint or topic aliases prevent sharing encoded PUBLISH packets with other clients
-	keepAlive      uint16 // seconds; SetKeepAlive changes it with mu held
-	receiveMax     uint16 // the client's Receive Maximum: the limit on unacknowledged QoS 1 and 2 deliveries
-	aliasMaxOut    uint16
-	aliasMaxIn     uint16
-	announced      uint16 // the broker's Receive Maximum, as sent in CONNACK
-	maxPacket      uint32 // the client's Maximum Packet Size; 0 means no limit
-	accountVersion uint32 // see Decision.AccountVersion
-	requestedAt    int64  // instant at which the CONNECT arrived
-	connectedAt    int64
-	number         int64 // see ClientInfo.Connection
-	username       string
-	hasUsername    bool
-	foldUsername   bool // see ClientInfo.FoldUsername
-	foldClientID   bool
-	unverified     bool  // see Engine.isUnverified
-	verified       Names // see Decision.VerifiedNames
-	anonymous      bool  // see Claimant.Anonymous
-	hadAccessTurn  bool  // see awaitAccessTurn
-	receiving      uint8 // see Receiving; changed by the driver
-	unpausedKiB    uint8 // input since the last pause, up to 255 KiB; see ReadLimit
-	account        Account
-	tenantSource   tenantSource
-	returning      bool    // the client of a tenant already had a session; set before the connection can be found
-	tenant         *tenant // nil if the client has none; set with mu held
-	mounted        int     // number of topic levels that the mountpoint adds
-	mountpoint     string
-	method         string // enhanced authentication method, if any
-	will           *will  // guarded by mu
+	session       *Session // guarded by sessions.mu until it is set
+	version       packet.Version
+	cleanStart    bool
+	bridge        bool
+	link          *linkConn // set if the peer is another node; nil for clients
+	problemInfo   bool      // the client accepts reason strings and user properties in all packets [MQTT-3.1.2-29]
+	shaped        bool      // a mountpoint or topic aliases prevent sharing encoded PUBLISH packets with other clients
+	keepAlive     uint16    // seconds; SetKeepAlive changes it with mu held
+	receiveMax    uint16    // the client's Receive Maximum: the limit on unacknowledged QoS 1 and 2 deliveries
+	aliasMaxOut   uint16
+	aliasMaxIn    uint16
+	announced     uint16 // the broker's Receive Maximum, as sent in CONNACK
+	maxPacket     uint32 // the client's Maximum Packet Size; 0 means no limit
+	requestedAt   int64  // instant at which the CONNECT arrived
+	connectedAt   int64
+	number        int64 // see ClientInfo.Connection
+	username      string
+	hasUsername   bool
+	hadAccessTurn bool  // see awaitAccessTurn
+	receiving     uint8 // see Receiving; changed by the driver
+	unpausedKiB   uint8 // input since the last pause, up to 255 KiB; see ReadLimit
+	tenantSource  tenantSource
+	returning     bool    // the client of a tenant already had a session; set before the connection can be found
+	tenant        *tenant // nil if the client has none; set with mu held
+	mounted       int     // number of topic levels that the mountpoint adds
+	mountpoint    string
+	method        string // enhanced authentication method, if any
+	will          *will  // guarded by mu
 
 	loggedRefusal bool // see refuseFilter; changed by the driver
 
@@ -71,6 +63,8 @@ type Conn struct {
 	lastSeen   atomic.Int64  // instant at which the client last showed activity
 	timer      timer
 	aliasIn    map[uint16]string         // topic aliases set by the client; used only while parsing input
+	loggedIn   atomic.Pointer[login]     // see Conn.login
+	lease      atomic.Pointer[lease]     // nil if the login does not expire
 	acl        atomic.Pointer[aclCache]  // nil until first used
 	limits     *connLimits               // nil if no rate limit applies; changed with mu held
 	hs         *handshake                // set during CONNECT, a re-authentication or a blocking call

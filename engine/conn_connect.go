@@ -164,10 +164,10 @@ func (c *Conn) bannedAs(clientID, username string) bool {
 // the authenticator may have compared loosely; see Decision.ExactUsername.
 func (c *Conn) bannedFolded(hs *handshake) bool {
 	var clientID, username string
-	if c.foldClientID {
+	if c.login().foldClientID {
 		clientID = hs.req.ClientID
 	}
-	if c.foldUsername {
+	if c.login().foldUsername {
 		username = hs.req.Username
 	}
 	check := c.l.e.foldedBanCheck.get()
@@ -476,15 +476,15 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	if hs.waited && c.isOvertaken(r.ClientID) {
 		return c.refuseReplaced(b)
 	}
-	c.cleanStart, c.superuser, c.method = p.CleanStart, d.Superuser, p.AuthMethod
-	c.username, c.hasUsername, c.account, c.accountVersion = r.Username, r.HasUsername, d.Account, d.AccountVersion
+	c.cleanStart, c.method = p.CleanStart, p.AuthMethod
+	c.username, c.hasUsername = r.Username, r.HasUsername
 	if hs.hasClaimTurn || c.hadAccessTurn { // the authenticator's decision may be outdated
 		if hs.why = c.explainRevocation(r.ClientID); hs.why != "" {
 			return c.refuse(b, packet.NotAuthorized)
 		}
 	}
-	d.Attributes = r.Attributes.With(d.Attributes)
-	c.applyLogin(d)
+	d.Attributes = c.login().attributes
+	c.setLease(d.Until)
 	c.keepAlive = p.KeepAlive
 	if z.ServerKeepAlive > 0 && p.Version == packet.V5 { // [MQTT-3.2.2-21]; an MQTT 3.x CONNACK cannot carry it
 		c.keepAlive = z.ServerKeepAlive
@@ -524,7 +524,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	return c.seekSession(b, hs)
 }
 
-// applyNames gives an authenticated client the names that d states, and then its tenant and its zone.
+// applyNames gives an authenticated client the names that d states, and then its tenant, its zone and its login.
 func (c *Conn) applyNames(hs *handshake, d *Decision) packet.ReasonCode {
 	r := &hs.req
 	r.ClientID = tenantname.Trim(r.Tenant, r.ClientID) // joinTenant adds the prefix last
@@ -534,7 +534,6 @@ func (c *Conn) applyNames(hs *handshake, d *Decision) packet.ReasonCode {
 	if d.Username != "" {
 		r.Username, r.HasUsername = d.Username, true
 	}
-	c.foldUsername, c.foldClientID = d.Folds()
 	return c.applyZones(hs, d)
 }
 

@@ -204,9 +204,9 @@ func (c *Conn) captureWillAuthor(e *Engine) {
 		h.outages = nil // the will gets its own full set of retries
 		a.mu.Unlock()
 	}
-	if h != nil || e.hasAccessRules() {
-		info := c.describe()
-		w.info = &info
+	l := c.login()
+	if h != nil || l.rules != nil || l.attributes != nil || e.hasAccessRules() {
+		w.info, w.login = new(c.describe()), l
 	}
 }
 

@@ -37,7 +37,7 @@ func (c *Conn) setMountpoint(hs *handshake, z *Zone, d *Decision) (template stri
 	if template == "" && c.tenant == nil {
 		return "", packet.Success
 	}
-	if c.hasUnverifiedUsername() && insertsUsername(template) {
+	if c.login().hasUnverifiedUsername(c.l.e) && insertsUsername(template) {
 		hs.why = unverifiedMountText
 		return template, packet.NotAuthorized
 	}
@@ -101,7 +101,7 @@ func (c *Conn) mayReceive(name string) bool {
 	if len(name) <= len(c.mountpoint) || name[:len(c.mountpoint)] != c.mountpoint {
 		return false
 	}
-	return c.tenant != nil || !c.l.e.tenants.reserves(name) || !c.ofClient() || c.superuser || !c.zone.load().EnableACL
+	return c.tenant != nil || !c.l.e.tenants.reserves(name) || !c.ofClient() || c.login().superuser || !c.zone.load().EnableACL
 }
 
 // isMounted reports whether a filter, which may have the prefix $local/, is within the mountpoint.

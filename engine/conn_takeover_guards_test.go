@@ -70,7 +70,7 @@ func TestTakeoverRechecksTheLogin(t *testing.T) {
 	}{
 		"revoked": {func(w *world, _ *Conn) { w.e.SetLoginCheck(func(Login) string { return "deleted" }) }, packet.NotAuthorized},
 		"banned in another spelling": {func(w *world, next *Conn) {
-			next.foldClientID = true
+			next.setLogin(&login{foldClientID: true})
 			w.e.SetFoldedBanCheck(func(string, string) bool { return true })
 		}, packet.Banned},
 	} {

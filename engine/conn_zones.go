@@ -2,18 +2,20 @@ package engine
 
 import "github.com/lacewing-mqtt/lacewing/engine/packet"
 
-// applyZones gives an authenticated client its tenant, and applies the rules for connecting of both the listener's zone and the
-// tenant's zone. Where they differ, the stricter rule therefore applies.
+// applyZones gives an authenticated client its tenant and its login, and applies the rules for connecting of both the listener's zone
+// and the tenant's zone. Where they differ, the stricter rule therefore applies.
 func (c *Conn) applyZones(hs *handshake, d *Decision) packet.ReasonCode {
+	r, ofListener := &hs.req, c.zone.load()
 	if !c.ofClient() {
+		c.setLogin(c.newLogin(hs, d, ofListener, false))
 		return packet.Success
 	}
-	r, ofListener := &hs.req, c.zone.load()
 	if code := c.joinTenant(hs, d); code != packet.Success {
 		return code
 	}
 	ofTenant := c.zone.load()
-	if d.ClientID == "" && (hs.isBoundBy(ofListener) || hs.isBoundBy(ofTenant)) {
+	isBound := d.ClientID == "" && (hs.isBoundBy(ofListener) || hs.isBoundBy(ofTenant))
+	if isBound {
 		if d.IDOnly && d.Username == "" && !hs.certName && r.ClientID != r.Username {
 			hs.why = "the tenant's zone uses the username as the client ID, but the login has verified another client ID"
 			return packet.NotAuthorized
@@ -22,11 +24,8 @@ func (c *Conn) applyZones(hs *handshake, d *Decision) packet.ReasonCode {
 		if !packet.ValidString([]byte(r.ClientID)) {
 			return packet.ClientIdentifierNotValid
 		}
-		c.foldClientID = c.foldClientID || c.foldUsername
 	}
-	c.verified = d.VerifiedNames(r.ClientID, r.Username, hs.certName)
-	c.unverified = c.l.e.isUnverified(r.Username, c.verified, c.tenant, ofListener)
-	c.anonymous = hs.anonymous && !hs.certName
+	c.setLogin(c.newLogin(hs, d, ofListener, isBound))
 	for _, z := range [...]*Zone{ofListener, ofTenant} {
 		if code := c.checkAnonymous(hs, z); code != packet.Success {
 			return code

@@ -48,7 +48,7 @@ func (e *Engine) AnnounceShutdown() { e.shutdownAnnounced.Store(true) }
 func (e *Engine) hasLeftForShutdown(s *Session) bool {
 	e.sessions.mu.RLock()
 	defer e.sessions.mu.RUnlock()
-	return s.lastLogin != nil && s.lastLogin.leftForShutdown
+	return s.leftForShutdown
 }
 
 // DisconnectForShutdown is RedirectClients for a node that is about to stop. Clients are told that the server is shutting

@@ -15,10 +15,9 @@ func (c *Conn) describeTo(info *ClientInfo) {
 		ClientID: c.session.clientID, Username: c.username, HasUsername: c.hasUsername,
 		Peer: c.info.Peer, Local: c.info.Local, CleanStart: c.cleanStart, ProtoName: o.protoName(c.version), ProtoVer: c.version,
 		Zone: c.zone.Load().name, Listener: o.Name, Protocol: o.Protocol,
-		Mountpoint: c.mountpoint, Tenant: c.tenant.nameOrEmpty(), Superuser: c.superuser, Bridge: c.bridge, PeerCert: c.info.PeerCert,
-		Attributes: c.attributes(), Connection: c.number, FoldUsername: c.foldUsername, FoldClientID: c.foldClientID,
-		UnverifiedUsername: c.hasUnverifiedUsername(),
+		Mountpoint: c.mountpoint, Tenant: c.tenant.nameOrEmpty(), Bridge: c.bridge, PeerCert: c.info.PeerCert, Connection: c.number,
 	}
+	c.login().describeTo(c.l.e, info)
 	info.Counters.BytesReceived = c.received.bytes.Load()
 	info.Counters.PacketsReceived = c.received.packets.Load()
 	info.Counters.MessagesReceived = c.received.messages.Load()
@@ -48,9 +47,8 @@ func (c *Conn) describeRefused(hs *handshake) ClientInfo {
 // describeAdmitted describes a client that has logged in but has no session yet.
 func (c *Conn) describeAdmitted(hs *handshake) ClientInfo {
 	info := c.describeRefused(hs)
-	info.Mountpoint, info.Superuser, info.Bridge, info.Attributes = c.mountpoint, c.superuser, c.bridge, c.attributes()
-	info.FoldUsername, info.FoldClientID, info.Tenant = c.foldUsername, c.foldClientID, c.tenant.nameOrEmpty()
-	info.UnverifiedUsername = c.hasUnverifiedUsername()
+	info.Mountpoint, info.Bridge, info.Tenant = c.mountpoint, c.bridge, c.tenant.nameOrEmpty()
+	c.login().describeTo(c.l.e, &info)
 	return info
 }
 

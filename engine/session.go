@@ -24,31 +24,32 @@ type (
 // Session holds the state of one client ID: its subscriptions, queue, in-flight window and will. It may outlive its
 // connections. It has no exported methods; see [SessionInfo].
 type Session struct {
-	e           *Engine
-	clientID    string
-	zone        atomic.Pointer[zoneRef]
-	createdAt   int64 // wall time, as a Unix time in nanoseconds
-	timer       timer
-	conn        atomic.Pointer[Conn]                   // changed with sessions.mu and mu held
-	link        *linkSession                           // the state of a kindLink, or nil
-	outbox      *Outbox                                // the state of a kindOutbox, or nil
-	stream      *stream                                // the state of a kindStream, or nil
-	moving      atomic.Pointer[moving]                 // set while the session moves between nodes
-	bound       atomic.Pointer[bound]                  // set while it is above its share of disk or memory; changed with mu held
-	screen      atomic.Pointer[screen]                 // set after a recheck has removed subscriptions
-	permissions atomic.Pointer[permission.Permissions] // nil while deliveries need no check; set with subMu held
-	mounting    atomic.Pointer[mounting]               // nil while it is unknown; see Session.mountpoint
-	persisted   atomic.Pointer[persistedState]         // nil if the session is not persisted; changed with mu held
-	username    string                                 // this and the next two are from the last connection; guarded by sessions.mu
-	hasUsername bool
-	cleanStart  bool
-	subState    subState      // guarded by subMu
-	kind        sessionKind   // immutable
-	outdated    atomic.Uint32 // see causes
-	successors  atomic.Int32  // see Conn.keepMemberships
-	unfit       atomic.Uint32 // messages that have expired or were too large for the client
-	sameUser    userRing      // guarded by sessions.mu
-	lastLogin   *lastLogin    // nil until a connection to this process has ended; guarded by sessions.mu
+	e               *Engine
+	clientID        string
+	zone            atomic.Pointer[zoneRef]
+	createdAt       int64 // wall time, as a Unix time in nanoseconds
+	timer           timer
+	conn            atomic.Pointer[Conn]                   // changed with sessions.mu and mu held
+	link            *linkSession                           // the state of a kindLink, or nil
+	outbox          *Outbox                                // the state of a kindOutbox, or nil
+	stream          *stream                                // the state of a kindStream, or nil
+	moving          atomic.Pointer[moving]                 // set while the session moves between nodes
+	bound           atomic.Pointer[bound]                  // set while it is above its share of disk or memory; changed with mu held
+	screen          atomic.Pointer[screen]                 // set after a recheck has removed subscriptions
+	permissions     atomic.Pointer[permission.Permissions] // nil while deliveries need no check; set with subMu held
+	mounting        atomic.Pointer[mounting]               // nil while it is unknown; see Session.mountpoint
+	persisted       atomic.Pointer[persistedState]         // nil if the session is not persisted; changed with mu held
+	username        string                                 // this and the next two are from the last connection; guarded by sessions.mu
+	hasUsername     bool
+	cleanStart      bool
+	leftForShutdown bool          // see Engine.AnnounceShutdown; guarded by sessions.mu
+	subState        subState      // guarded by subMu
+	kind            sessionKind   // immutable
+	outdated        atomic.Uint32 // see causes
+	successors      atomic.Int32  // see Conn.keepMemberships
+	unfit           atomic.Uint32 // messages that have expired or were too large for the client
+	sameUser        userRing      // guarded by sessions.mu
+	lastLogin       *login        // nil until a connection to this process has ended; guarded by sessions.mu
 
 	// mu guards the fields from here to subMu. session_handles.go says who may use them.
 	mu         sync.Mutex

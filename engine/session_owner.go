@@ -24,7 +24,7 @@ type Claimant struct {
 func (c *Conn) claimant() *Claimant {
 	owner, _ := c.sessionOwner()
 	ofListener, own := c.bothZones()
-	return NewClaimant(owner, c.verified, c.anonymous, c.info.SameUserOnly || ofListener.RejectOtherUser || own.RejectOtherUser)
+	return NewClaimant(owner, c.login().verified, c.login().anonymous, c.info.SameUserOnly || ofListener.RejectOtherUser || own.RejectOtherUser)
 }
 
 // NewClaimant describes a client whose login has verified some of its names.
@@ -95,9 +95,9 @@ const (
 // proofToStore returns the ownerProof of c for its session. No lock is held.
 func (c *Conn) proofToStore() ownerProof {
 	switch {
-	case !c.ofClient() || c.expiry == 0 || c.verified&NameUsername == 0:
+	case !c.ofClient() || c.expiry == 0 || c.login().verified&NameUsername == 0:
 		return noProof
-	case c.account == UsernameAccount:
+	case c.login().account == UsernameAccount:
 		return verifiedUser
 	}
 	return verifiedName
@@ -106,7 +106,7 @@ func (c *Conn) proofToStore() ownerProof {
 // knownLogin returns what the last login of s has verified. Of a login to another process, only the ownerProof is known. sessions.mu is held.
 func (s *Session) knownLogin() (verified Names, account Account, isKnown bool) {
 	if c := s.conn.Load(); c != nil {
-		return c.verified, c.account, true
+		return c.login().verified, c.login().account, true
 	}
 	if l := s.lastLogin; l != nil {
 		return l.verified, l.account, true

@@ -104,7 +104,7 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 			r.allowed[k] = false
 			continue
 		}
-		allow, q := b.e.permitted(&r.client, &c.acl, k, b.now)
+		allow, q := b.e.permitted(&r.client, c.login().rules, &c.acl, k, b.now)
 		switch {
 		case q == nil:
 			r.allowed[k] = allow || c.grantsPartsOf(&r.client, k)
@@ -127,7 +127,7 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 func (c *Conn) grantsPartsOf(client *ClientInfo, k permission.Request) bool {
 	e := c.l.e
 	policy := e.policy()
-	return k.Action == ActionSubscribe && policy.Parts(e.principalOf(client, loginRulesOf(&c.acl)), k, lastAnswers{&c.acl}) != ""
+	return k.Action == ActionSubscribe && policy.Parts(e.principalOf(client, c.login().rules), k, lastAnswers{&c.acl}) != ""
 }
 
 // allows reports whether the completed recheck has allowed u.

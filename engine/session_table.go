@@ -268,8 +268,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *w
 			return p.QoS == 0
 		})
 	}
-	s.lastLogin = c.summarizeLogin()
-	s.lastLogin.leftForShutdown = e.shutdownAnnounced.Load()
+	s.lastLogin, s.leftForShutdown = c.login(), e.shutdownAnnounced.Load()
 	if d := s.persisted.Load(); d != nil {
 		d.offlineSince = 0
 	}

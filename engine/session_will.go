@@ -18,6 +18,7 @@ type will struct {
 	m     Message
 	delay uint32                   // in seconds
 	info  *ClientInfo              // the client, for the access rules; nil if there are no rules
+	login *login                   // of its client; nil if the will was restored, or if there are no rules
 	acl   atomic.Pointer[aclCache] // the client's cached access rules
 	// local means that the rules or attributes from the client's login deny the will. They are not persisted, so the will is
 	// neither persisted nor sent to other nodes.
@@ -56,20 +57,23 @@ func (w *will) request() permission.Request {
 	return permission.Request{Name: w.m.Topic, Action: ActionPublish, Options: permission.OptionsOf(w.m.QoS, w.m.Retain)}
 }
 
+// loginRules returns the rules that came with the login of the will's client, or nil.
+func (w *will) loginRules() Authorizer { return cmp.Or(w.login, &noLogin).rules }
+
 // loginDenies reports whether the rules from the client's login deny its will.
 func (c *Conn) loginDenies(w *will, describe func() ClientInfo) bool {
-	if _, h := accessOf(&c.acl); h == nil || c.bypassesRules() {
+	if c.login().rules == nil || c.bypassesRules() {
 		return false
 	}
 	info, policy := describe(), c.l.e.policy()
-	return policy.Evaluate(c.loginRules(), &info, w.request()) == Deny
+	return policy.Evaluate(c.login().rules, &info, w.request()) == Deny
 }
 
 // newWill copies the will of a CONNECT.
 func (c *Conn) newWill(w *packet.Will, r *ConnectRequest) *will {
 	properties, _ := c.mountResponseTopic(w.Properties) // the will matters more than a response to it
 	return &will{
-		delay: w.Delay, lacksAccount: c.account == NoAccount,
+		delay: w.Delay, lacksAccount: c.login().account == NoAccount,
 		m: Message{
 			Topic: c.l.e.MountTopic(c.mountpoint, w.Topic), Payload: append([]byte(nil), w.Payload...), QoS: w.QoS, Retain: w.Retain,
 			From: r.ClientID, Username: r.Username, HasUsername: r.HasUsername,

@@ -121,7 +121,7 @@ func (b *Batch) tryWill(w *will, isPostponed bool) (q *aclLookup, done bool) {
 			info = new(*info)
 			info.Superuser = false
 		}
-		allow, q := e.permitted(info, &w.acl, w.request(), b.now)
+		allow, q := e.permitted(info, w.loginRules(), &w.acl, w.request(), b.now)
 		if q != nil {
 			return q, false
 		}

@@ -2,10 +2,10 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"net/netip"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -172,7 +172,7 @@ const AnyQoS = permission.AnyQoS
 
 // ErrUnreachable marks an error from a RuleSource or TopicSource whose server could not be reached or did not respond.
 // Any other error means that the server returned an error or an unusable response.
-var ErrUnreachable = errors.New("server unreachable")
+var ErrUnreachable = backend.ErrUnreachable
 
 // Unreachable returns an error with the text of err that matches both err and ErrUnreachable. It returns nil for nil.
 func Unreachable(err error) error {
@@ -210,6 +210,18 @@ type TopicSource interface {
 	AskTopic(ctx context.Context, c *ClientInfo, action Action, topic string) (Verdict, error)
 	// OnFailure has the same meaning as RuleSource.OnFailure.
 	OnFailure() Verdict
+}
+
+// OptionDependent is implemented by a TopicSource whose verdict may depend on [RequestOptions]. If OptionDependent returns
+// true, a cached decision applies only to requests with the same options.
+type OptionDependent interface{ OptionDependent() bool }
+
+// RequestOptions returns the QoS and the retain flag of the packet or will for which the engine calls
+// TopicSource.AskTopic with ctx. known is false for any other check.
+func RequestOptions(ctx context.Context) (qos packet.QoS, retain, known bool) {
+	o := permission.OptionsIn(ctx)
+	qos, retain = o.Unpack()
+	return qos, retain, o != 0
 }
 
 // Selective is implemented by a RuleSource or TopicSource that applies only to some clients, such as those with a

@@ -155,16 +155,16 @@ func (c *Conn) resumeCauses(s *Session) causes {
 func (c *Conn) recheckResumed(b *Batch) {
 	if access := c.session.access.Load(); access != nil {
 		if !c.session.isOutdated(byClearedCache) { // an operator has said that those are wrong
-			c.inheritAnswers(copyAnswers(&access.left)) // a will of the earlier connection may still need them
+			c.inheritAnswers(&access.left) // a will of the earlier connection may still need them
 		}
-		access.left.Store(nil)
+		access.left.Reset()
 	}
 	c.recheckOnDriver(b, true)
 }
 
 // recheckReauthenticated limits the session of c to the rights of its new login.
 func (c *Conn) recheckReauthenticated(b *Batch) {
-	c.inheritAnswers(takeAnswers(&c.acl)) // the attributes may have changed
+	c.inheritAnswers(&c.acl) // the attributes may have changed
 	c.session.markOutdated(byNewLogin)
 	c.recheckOnDriver(b, false)
 }

@@ -210,7 +210,7 @@ func TestFailOpenOnlyForUnreachableServer(t *testing.T) {
 			t.Errorf("counted %d, want 1", n)
 		}
 		f.fail(nil)
-		w.elapse(failureHold)
+		w.elapse(5 * time.Second) // for which a failure applies
 		p.say(pub("secret", "3", 1, 3))
 		synctest.Wait()
 		p.acked(packet.TypePuback, 3, packet.NotAuthorized)

@@ -25,15 +25,7 @@ func (x *subject) mayHideTopics() bool { return !x.who.Exempt && !x.s.e.followsO
 
 // rulesVersion returns a number that changes with everything that a permission.Listing for c is made of.
 func (c *Conn) rulesVersion() uint64 {
-	version := c.l.e.aclChanges.Load()
-	if a, h := accessOf(&c.acl); a != nil {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		if version += uint64(a.logins); h != nil {
-			version += h.changes
-		}
-	}
-	return version
+	return c.l.e.aclChanges.Load() + uint64(c.acl.Revision())
 }
 
 // hasWildcard reports whether u can receive a topic that was not checked at SUBSCRIBE.
@@ -178,7 +170,7 @@ func (s *Session) trimPermissions() {
 func (c *Conn) trimAnswers() {
 	const spare = 32
 	s := c.session
-	if countAnswers(&c.acl) <= 2*int(s.subs.len.Load())+spare {
+	if _, answers := c.acl.Len(); answers <= 2*int(s.subs.len.Load())+spare {
 		return
 	}
 	x, filters := c.subject(), map[string]bool{}
@@ -190,7 +182,7 @@ func (c *Conn) trimAnswers() {
 			filters[r.Name] = true
 		}
 	}
-	keepVerdicts(&c.acl, func(filter string) bool { return filters[filter] })
+	c.acl.Trim(func(filter string) bool { return filters[filter] })
 }
 
 // mayHaveUngranted reports whether s may have or still get undelivered messages that no active subscription matches. s.subMu is held.

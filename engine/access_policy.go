@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 )
 
@@ -37,20 +37,20 @@ func (e *Engine) principalOf(c *ClientInfo, loginRules Authorizer) permission.Pr
 	return who
 }
 
-// permitted is like Conn.allowed, but for a client that need not be connected. It does not cache decisions, and uses p
-// only for the results of ACL sources.
-func (e *Engine) permitted(c *ClientInfo, loginRules Authorizer, p *atomic.Pointer[aclCache], r permission.Request, now int64) (allow bool, q *aclLookup) {
-	answers := &packetAnswers{cache: p, now: now}
+// permitted is like Conn.allowed, but for a client that need not be connected. It does not cache decisions, and uses the
+// cache only for the results of ACL sources.
+func (e *Engine) permitted(c *ClientInfo, loginRules Authorizer, cache *backend.Cache, r permission.Request, now int64) (allow bool, q *backend.Lookup) {
+	answers := new(cache.ForPacket(now))
 	allow = e.decide(e.principalOf(c, loginRules), r, answers).Verdict == Allow
-	return allow, answers.lookup
+	return allow, answers.Lookup
 }
 
-// decide decides a request of a packet or a will. If answers.lookup is set afterward, that has to complete first.
-func (e *Engine) decide(who permission.Principal, r permission.Request, answers *packetAnswers) permission.Decision {
+// decide decides a request of a packet or a will. If answers.Lookup is set afterward, that has to complete first.
+func (e *Engine) decide(who permission.Principal, r permission.Request, answers *backend.PacketAnswers) permission.Decision {
 	policy := e.policy()
 	d := policy.Decide(who, r, answers, nil)
 	if d.Verdict == Deny && who.Client.UnverifiedUsername {
-		e.noteUnverifiedDenial(who, r, packetAnswers{cache: answers.cache, now: answers.now})
+		e.noteUnverifiedDenial(who, r, *answers)
 	}
 	return d
 }
@@ -100,54 +100,4 @@ func stepWithoutEntry(d permission.Decision) AccessStep {
 		return AccessStep{Verdict: Deny, Rule: "the client has allow rules, and none of them matches (mqtt.acl_nomatch = auto)"}
 	}
 	return AccessStep{Verdict: d.Verdict}
-}
-
-// directAnswers queries each source, without its auth pool or the client's cache. It asks no question twice.
-type directAnswers struct {
-	ctx   context.Context
-	err   error // of the last query
-	known map[directQuestion]directAnswer
-}
-
-type directQuestion struct {
-	source     *source
-	request    permission.Request
-	unverified bool
-}
-
-type directAnswer struct {
-	permission.Answer
-	err error
-}
-
-// Answer implements permission.Answers.
-func (d *directAnswers) Answer(entry *permission.Entry, c *ClientInfo, r permission.Request) (permission.Answer, bool) {
-	s := sourceOf(entry)
-	if r.Name == "" && s.rules == nil { // only a list can answer, and s has none
-		return permission.Answer{}, false
-	}
-	q := directQuestion{s, s.keyOf(r), c.UnverifiedUsername}
-	a, found := d.known[q]
-	if !found {
-		if d.known == nil {
-			d.known = map[directQuestion]directAnswer{}
-		}
-		a = d.query(s, c, r)
-		d.known[q] = a
-	}
-	d.err = a.err
-	return a.Answer, true
-}
-
-func (d *directAnswers) query(s *source, c *ClientInfo, r permission.Request) directAnswer {
-	ctx, cancel := context.WithTimeout(d.ctx, s.pool.limits().Timeout)
-	defer cancel()
-	result := (&aclLookup{source: s, client: *c, request: r}).call(ctx)
-	switch err := result.err; {
-	case err == nil:
-		return directAnswer{Answer: s.answerOf(result)}
-	case s.failsOpen(err), ctx.Err() == context.DeadlineExceeded && s.failsOpen(errTimedOut):
-		return directAnswer{permission.Answer{Verdict: Ignore}, err}
-	}
-	return directAnswer{permission.Answer{Verdict: Deny}, result.err}
 }

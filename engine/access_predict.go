@@ -5,8 +5,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"sync/atomic"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
@@ -35,7 +35,7 @@ const (
 type Predictor struct {
 	x       *subject
 	missing Facts
-	direct  *directAnswers // nil if only stored answers are used
+	direct  *backend.Direct // nil if only stored answers are used
 }
 
 // A Prediction is the result of a [Predictor].
@@ -65,7 +65,7 @@ func (x *subject) predictor() *Predictor {
 
 // PredictClient returns a Predictor for a client without a session, of which some facts are missing. It queries no source.
 func (e *Engine) PredictClient(c ClientInfo, missing Facts) *Predictor {
-	x := &subject{s: e.newSession(&StoredSession{}, nil), info: c, policy: e.policy(), answers: lastAnswers{new(atomic.Pointer[aclCache])}}
+	x := &subject{s: e.newSession(&StoredSession{}, nil), info: c, policy: e.policy(), answers: new(backend.Cache)}
 	x.who = e.principalOf(&x.info, nil)
 	return &Predictor{x: x, missing: missing}
 }
@@ -73,7 +73,7 @@ func (e *Engine) PredictClient(c ClientInfo, missing Facts) *Predictor {
 // PredictLogin returns a Predictor for a new login with the given rules, which may be nil. It queries the sources until ctx is done.
 func (e *Engine) PredictLogin(ctx context.Context, c ClientInfo, loginRules Authorizer) *Predictor {
 	p := e.PredictClient(c, 0)
-	p.x.who.Rules, p.direct = loginRules, &directAnswers{ctx: ctx}
+	p.x.who.Rules, p.direct = loginRules, backend.NewDirect(ctx)
 	return p
 }
 
@@ -319,7 +319,7 @@ func (p *Predictor) trace(who permission.Principal, r permission.Request) (d per
 	d = policy.Decide(who, r, p.answers(), func(entry *permission.Entry, v Verdict) {
 		step := AccessStep{Name: entry.Name, Verdict: v, Took: e.now().Sub(began)}
 		if p.direct != nil {
-			step.Err, p.direct.err = p.direct.err, nil
+			step.Err = p.direct.TakeError()
 		}
 		if namer, ok := entry.Rules.(RuleNamer); ok && v != Ignore {
 			c, own, _ := policy.Translate(who.Client, r)

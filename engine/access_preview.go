@@ -151,19 +151,8 @@ func (x *subject) willRequest() (r permission.Request, exists bool) {
 }
 
 // listRecentTopics returns what a connected client was recently allowed to publish, sorted by topic.
-func (x *subject) listRecentTopics() (published []permission.Request) {
-	a := x.answers.cache.Load()
-	if a == nil {
-		return nil
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	published = a.published.list()
-	for _, en := range a.list {
-		if en.allow && en.action == ActionPublish {
-			published = append(published, permission.Request{Name: en.topic, Action: ActionPublish, Options: en.options})
-		}
-	}
+func (x *subject) listRecentTopics() []permission.Request {
+	published := x.answers.Published()
 	slices.SortStableFunc(published, func(a, b permission.Request) int { return strings.Compare(a.Name, b.Name) })
 	return published
 }

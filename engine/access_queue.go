@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/list"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
@@ -151,7 +152,7 @@ func (q *accessQueue) finish(j *accessJob, left progress) {
 		if j.timerLane = laneRefresh; left.holds || left.resumes {
 			j.timerLane = laneRetry
 		}
-		j.backoff = min(max(2*j.backoff, minBackoff), maxBackoff)
+		j.backoff = backend.NextBackoff(j.backoff)
 		e.setTimer(&j.timer, e.time()+int64(j.backoff))
 	case left.polls:
 		// A short gap in a table thus ends soon, and a right that is gone for good costs few queries.
@@ -183,17 +184,45 @@ func (s *Session) completeCheck(lane accessLane, queuedAt time.Time) (left progr
 		}
 		listed := map[*source]bool{} // one list answers all questions to its source
 		for _, q := range left.questions {
-			if k.unreachable[q.source] || listed[q.source] {
+			source := sourceOf(q.Source)
+			if k.unreachable[source] || listed[source] {
 				continue
 			}
-			listed[q.source] = q.source.rules != nil
+			listed[source] = q.Source.ListsRules()
 			// If the source has been found unreachable while the job waited, a fleet must not wait for one timeout after another.
-			shed := q.source.unreachableAt.Load() > queuedAt.UnixNano()
-			k.unreachable[q.source] = !q.renew(cache, shed)
+			shed := source.unreachableAt.Load() > queuedAt.UnixNano()
+			r := backend.Result{Err: ErrUnreachable}
+			if !shed {
+				r = source.await(q)
+			}
+			cache.Renew(q, r)
+			k.unreachable[source] = r.Err != nil
 			if pause := accessLanes[lane].pause; pause > 0 && !shed {
 				periodic.Sleep(e.ctx, pause)
 			}
 		}
 	}
 	return left
+}
+
+// await makes one attempt at q in the auth pool, and waits for the result.
+func (s *source) await(q *backend.Lookup) backend.Result {
+	e, done := s.pool.e, make(chan backend.Result, 1)
+	b := e.borrowBatch()
+	b.submit(q, func(b *Batch, r backend.Result) {
+		if r.Err != nil {
+			s.logFailure(b, q, r.Err)
+		}
+		if r.Err == backend.ErrTimedOut {
+			s.noteResult(r.Err)
+		}
+		done <- r
+	})
+	b.release()
+	select {
+	case r := <-done:
+		return r
+	case <-e.ctx.Done():
+		return backend.Result{Err: backend.ErrNotAttempted}
+	}
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"slices"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -45,7 +46,7 @@ type check struct {
 
 // progress is what a reconcile has left to do.
 type progress struct {
-	questions []*aclLookup
+	questions []*backend.Lookup
 	holds     bool // deliveries wait
 	resumes   bool // one of the questions may end a suspension
 	retries   bool // a source has failed, or the node cannot judge yet
@@ -336,7 +337,7 @@ func (p *plan) applyConnected(b *Batch, c *change) {
 	p.updateConfirmation(len(c.suspended) > 0)
 	if p.isSettled() && len(c.suspended) == 0 {
 		// A verdict that this check did not need would never be renewed. One that a SUBSCRIBE has just added is asked for again.
-		keepVerdicts(p.answers.cache, func(filter string) bool { return p.used[filter] })
+		p.answers.Trim(func(filter string) bool { return p.used[filter] })
 	}
 }
 

@@ -28,6 +28,12 @@ type oracle struct {
 	asked []*inquiry
 }
 
+type lookupResult struct {
+	rules   Authorizer
+	verdict Verdict
+	err     error
+}
+
 type inquiry struct {
 	what   string
 	ctx    context.Context

@@ -8,14 +8,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 )
 
 // sessionAccess has what few sessions need. It is apart from Session, which would otherwise outgrow its size class.
 type sessionAccess struct {
-	left     atomic.Pointer[aclCache] // has the answers of the sources while the client is offline, or is nil
-	withheld atomic.Int64             // messages whose topics the rules have hidden
-	denied   atomic.Int64             // undelivered messages that the rules have taken from the client
+	left     backend.Cache // has the answers of the sources while the client is offline
+	withheld atomic.Int64  // messages whose topics the rules have hidden
+	denied   atomic.Int64  // undelivered messages that the rules have taken from the client
 
 	confirmAt    atomic.Int64           // see Session.confirmationTime
 	lastWithheld atomic.Pointer[string] // the clipped topic of the last withheld message
@@ -29,14 +30,31 @@ func (s *Session) ensureAccess() *sessionAccess {
 }
 
 // noAnswers stands for the answers of offline sessions while there is no source. It stays empty.
-var noAnswers atomic.Pointer[aclCache]
+var noAnswers backend.Cache
 
 // leftAnswers returns where the answers for s are kept while its client is offline.
-func (s *Session) leftAnswers() *atomic.Pointer[aclCache] {
+func (s *Session) leftAnswers() *backend.Cache {
 	if s.access.Load() == nil && !s.e.hasSources() {
 		return &noAnswers
 	}
 	return &s.ensureAccess().left
+}
+
+// leaveAnswers leaves the answers of c, which has ended, to its offline session.
+func (c *Conn) leaveAnswers() {
+	if _, answers := c.acl.Len(); answers > 0 {
+		c.acl.Bequeath(&c.session.ensureAccess().left)
+	}
+}
+
+// inheritAnswers gives c the answers for an earlier login that it would have asked for with the same values. A login that bypasses the
+// rules gets none. It would never renew them, and would pass them on however old they are.
+func (c *Conn) inheritAnswers(earlier *backend.Cache) {
+	var client *ClientInfo
+	if _, answers := earlier.Len(); answers > 0 && !c.bypassesRules() {
+		client = new(c.describe())
+	}
+	c.acl.Inherit(earlier, client)
 }
 
 // A subject is the client of a session, as well as it is known, together with the rules that it is judged by.
@@ -47,12 +65,12 @@ type subject struct {
 	info       ClientInfo
 	who        permission.Principal
 	policy     permission.Policy
-	answers    lastAnswers
+	answers    *backend.Cache // as permission.Answers, it gives the last answers, however old they are
 }
 
 // subject describes the client of c, which has a session.
 func (c *Conn) subject() *subject {
-	x := &subject{s: c.session, conn: c, isComplete: true, policy: c.l.e.policy(), answers: lastAnswers{&c.acl}}
+	x := &subject{s: c.session, conn: c, isComplete: true, policy: c.l.e.policy(), answers: &c.acl}
 	c.describeTo(&x.info)
 	x.who = permission.Principal{Client: &x.info, Rules: c.login().rules, Exempt: c.bypassesRules(), WideFilters: c.l.e.grantsWideFilters(c.zone.load())}
 	return x
@@ -68,7 +86,7 @@ func (e *Engine) subjectOf(s *Session) *subject {
 		e.sessions.mu.RUnlock()
 		return c.subject()
 	}
-	x := &subject{s: s, isComplete: l != nil, policy: e.policy(), answers: lastAnswers{s.leftAnswers()}}
+	x := &subject{s: s, isComplete: l != nil, policy: e.policy(), answers: s.leftAnswers()}
 	info, t := &x.info, e.tenants.of(s.clientID)
 	*info = ClientInfo{ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, Zone: s.zone.Load().name}
 	info.Mountpoint, info.Tenant = s.mountpoint(), t.nameOrEmpty()
@@ -86,7 +104,7 @@ func (e *Engine) subjectOf(s *Session) *subject {
 }
 
 // answerCache returns where the answers for the present client of s are kept.
-func (s *Session) answerCache() *atomic.Pointer[aclCache] {
+func (s *Session) answerCache() *backend.Cache {
 	if c := s.conn.Load(); c != nil {
 		return &c.acl
 	}
@@ -116,11 +134,11 @@ type finding struct {
 	denied     permission.Request // unless allowed
 	parts      Parts              // if only those of a wide filter are allowed
 	usesSource bool
-	missing    bool       // a source has no answer
-	skipped    bool       // a source has no answer, and fails open
-	failed     bool       // an answer is missing or outdated, and its source has failed
-	question   *aclLookup // the first query that would replace a missing or outdated answer, or nil
-	refreshAt  int64      // the instant at which the first of the answers expires, or 0
+	missing    bool            // a source has no answer
+	skipped    bool            // a source has no answer, and fails open
+	failed     bool            // an answer is missing or outdated, and its source has failed
+	question   *backend.Lookup // the first query that would replace a missing or outdated answer, or nil
+	refreshAt  int64           // the instant at which the first of the answers expires, or 0
 }
 
 // isKnown reports whether every source has contributed to f.allowed.
@@ -177,30 +195,32 @@ func (e *Engine) topicRequests(name string) iter.Seq[permission.Request] {
 
 // Answer implements permission.Answers. It lets the decision go on without a missing answer.
 func (j *judge) Answer(entry *permission.Entry, c *ClientInfo, r permission.Request) (permission.Answer, bool) {
-	s, f := sourceOf(entry), &j.found
-	a, version, found := j.answers.find(s, r)
-	if r.Name == "" && s.rules == nil { // only a list can answer, and s has none to ask for
-		return a.Answer, found
+	a, state, at := j.answers.Inspect(entry, r)
+	isMissing := state == backend.Missing
+	if r.Name == "" && !entry.Source.ListsRules() { // only a list can answer, and the source has none to ask for
+		return a, !isMissing
 	}
-	if found && !a.IsList {
+	if !isMissing && !a.IsList {
 		if j.used == nil {
 			j.used = map[string]bool{}
 		}
 		j.used[r.Name] = true
 	}
 	expiry := int64(1) // long ago
-	if found && !a.skipped && a.source == s && a.at != 0 {
-		expiry = j.s.e.expiryOf(a.at)
+	if at != 0 {
+		expiry = j.s.e.expiryOf(at)
 	}
-	f.usesSource, f.missing, f.skipped, f.refreshAt = true, f.missing || !found, f.skipped || a.skipped, earliest(f.refreshAt, expiry)
-	switch isValid := j.now < expiry && a.version == version && a.at >= j.newerThan; {
+	f := &j.found
+	f.usesSource, f.refreshAt = true, earliest(f.refreshAt, expiry)
+	f.missing, f.skipped = f.missing || isMissing, f.skipped || state == backend.Skipped
+	switch isValid := state == backend.Current && j.now < expiry && at >= j.newerThan; {
 	case isValid:
-	case j.unreachable[s]:
+	case j.unreachable[sourceOf(entry.Source)]:
 		f.failed = true
 	case f.question == nil:
-		f.question = &aclLookup{source: s, client: *c, request: r, version: version}
+		f.question = j.answers.NewLookup(entry, c, r)
 	}
-	return a.Answer, true
+	return a, true
 }
 
 // refreshInterval returns how long deliveries use an answer before they have it renewed. Unlike packets, they do not depend on

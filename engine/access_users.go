@@ -28,13 +28,11 @@ func (e *Engine) CleanACLOfUser(username string) {
 	e.aclChanges.Add(1)
 }
 
-// catchUp empties the cache of c if a change up to the given value of Engine.aclChanges concerns it. a.mu is held.
-func (a *aclCache) catchUp(e *Engine, c *Conn, changes uint64) {
-	a.changes = changes
-	if epoch := uint32(e.aclEpoch.Load()) + e.userEpochs.of(c.username).Load(); a.epoch != epoch {
-		a.epoch, a.byOptions = epoch, a.ownOptions || e.dependsOnOptions()
-		a.empty()
-	}
+// describeRules returns a number that changes with the rules that concern c, and whether any depend on the options of a request.
+func (c *Conn) describeRules() (epoch uint32, byOptions bool) {
+	e := c.l.e
+	policy := e.policy()
+	return uint32(e.aclEpoch.Load()) + e.userEpochs.of(c.username).Load(), policy.DependsOnOptions()
 }
 
 // ReviseUsers is like ReviseAccess followed by RecheckSubscriptions, for a change of rules that concerns only the

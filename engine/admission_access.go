@@ -36,14 +36,14 @@ func (c *Conn) findCongestedSource(hs *handshake, d *Decision) *source {
 		return nil
 	}
 	for _, entry := range c.l.e.authorizers.values() {
-		s := sourceOf(&entry)
+		s := sourceOf(entry.Source)
 		if s == nil || s.turns.failing.Load() {
 			continue
 		}
 		if _, queued := s.pool.Load(); queued < minAccessBacklog {
 			continue
 		}
-		if info := c.describeRefused(hs); s.Concerns(&info, ActionPublish) {
+		if info := c.describeRefused(hs); entry.Source.Concerns(&info, ActionPublish) {
 			return s
 		}
 	}

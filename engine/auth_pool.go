@@ -184,19 +184,19 @@ type poolCall struct {
 	login    bool  // c has no session yet
 	work     func(context.Context) func(*Batch) Next
 	fallback func(*Batch) Next // runs if the call cannot be made or times out; nil refuses the client
-	lookup   *aclLookup        // set if the pool belongs to an ACL source
+	lookup   *attempt          // set if the pool belongs to an ACL source
 	attempt  loginAttempt      // set for the first call of a login in this pool
 	ticket   *authpool.Ticket
 	timer    timer
 }
 
 // newCall prepares a call of work. The context passed to it is canceled when the call times out.
-func (d *authPool) newCall(c *Conn, work func(context.Context) func(*Batch) Next, fallback func(*Batch) Next, lookup *aclLookup) *poolCall {
+func (d *authPool) newCall(c *Conn, work func(context.Context) func(*Batch) Next, fallback func(*Batch) Next, lookup *attempt) *poolCall {
 	q := &poolCall{pool: d, c: c, login: c != nil && c.session == nil, work: work, fallback: fallback, lookup: lookup}
 	begun := true // as for wills and plugins, which never give up
 	switch {
 	case c != nil && lookup != nil:
-		begun = lookup.repeated || c.hadAccessTurn
+		begun = lookup.IsRepeated || c.hadAccessTurn
 	case q.login && c.hs.lastPool != d:
 		begun = false
 		q.attempt = c.loginAttempt(d.step)
@@ -208,11 +208,11 @@ func (d *authPool) newCall(c *Conn, work func(context.Context) func(*Batch) Next
 
 // submit schedules q. A retried ACL lookup first waits for its backoff.
 func (q *poolCall) submit(b *Batch) {
-	if q.lookup == nil || q.lookup.backoff == 0 {
+	if q.lookup == nil || q.lookup.Backoff == 0 {
 		q.enqueue(b)
 		return
 	}
-	q.ticket.Delay(b.now + int64(q.lookup.backoff))
+	q.ticket.Delay(b.now + int64(q.lookup.Backoff))
 }
 
 // enqueue adds q to its pool. If the queue is full or the pool is closed, it refuses the client or runs the fallback.

@@ -112,15 +112,5 @@ func FindGrantByName(e *Engine, chosen Names, clients []ClientInfo) (found bool,
 
 // listOwnRules returns the rules from the connection's login and from sources. Some may be nil.
 func (c *Conn) listOwnRules() []Authorizer {
-	all := []Authorizer{c.login().rules}
-	cache, access := accessOf(&c.acl)
-	if access == nil {
-		return all
-	}
-	cache.mu.Lock()
-	defer cache.mu.Unlock()
-	for _, fetched := range access.lists() {
-		all = append(all, fetched.Rules)
-	}
-	return all
+	return append(c.acl.Rules(), c.login().rules)
 }

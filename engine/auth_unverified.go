@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 )
 
@@ -46,7 +47,7 @@ func (e *Engine) ReportUnverifiedUsername(c *ClientInfo, topic string) {
 }
 
 // noteUnverifiedDenial raises that alarm if a denied request would be allowed with a verified username. It queries no source.
-func (e *Engine) noteUnverifiedDenial(who permission.Principal, r permission.Request, answers packetAnswers) {
+func (e *Engine) noteUnverifiedDenial(who permission.Principal, r permission.Request, answers backend.PacketAnswers) {
 	if e.unverified.event.Load() != nil {
 		return
 	}

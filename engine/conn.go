@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/bufpool"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/output"
@@ -65,7 +66,7 @@ type Conn struct {
 	aliasIn    map[uint16]string         // topic aliases set by the client; used only while parsing input
 	loggedIn   atomic.Pointer[login]     // see Conn.login
 	lease      atomic.Pointer[lease]     // nil if the login does not expire
-	acl        atomic.Pointer[aclCache]  // nil until first used
+	acl        backend.Cache             // the decisions and the answers of the sources
 	limits     *connLimits               // nil if no rate limit applies; changed with mu held
 	hs         *handshake                // set during CONNECT, a re-authentication or a blocking call
 	tail       []byte                    // unparsed input: a partial packet, or packets that a pause delays

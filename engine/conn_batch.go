@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -43,12 +44,12 @@ type Batch struct {
 	members  []*sub            // members of share groups that have joined, left, connected or disconnected
 	unfit    []unfitDelivery   // deliveries of share groups that their members cannot take
 	withheld []firstWithheld
-	answers  packetAnswers // of the decision that Conn.allowed is making
-	vec      [][]byte      // scratch: argument of Transport.Write
-	receipt  receipt       // publisher of the next injected message, if it has a receipt
-	willOf   int64         // the number of the connection whose will is being injected, or 0
-	wanted   Position      // highest store position that anything in this round waits for
-	pressing bool          // more than an unhurried PUBACK waits for the current input; see durable_sharing.go
+	answers  backend.PacketAnswers // of the decision that Conn.allowed is making
+	vec      [][]byte              // scratch: argument of Transport.Write
+	receipt  receipt               // publisher of the next injected message, if it has a receipt
+	willOf   int64                 // the number of the connection whose will is being injected, or 0
+	wanted   Position              // highest store position that anything in this round waits for
+	pressing bool                  // more than an unhurried PUBACK waits for the current input; see durable_sharing.go
 	sharing  sharedCommit
 
 	topics      *topicCache    // match results by topic; nil until first used
@@ -87,7 +88,7 @@ type Batch struct {
 
 	described *Conn // connection whose access was last checked in this round
 	permit    permit
-	unknown   *aclLookup // set when Conn.allowed needs a lookup before it can decide
+	unknown   *backend.Lookup // set when Conn.allowed needs a lookup before it can decide
 
 	acks      []byte         // encoded acknowledgements that need no commit; see Conn.answer
 	ackCount  int            // number of packets in acks
@@ -240,7 +241,7 @@ func (b *Batch) finish() {
 		b.swept = n
 		b.sweep()
 	}
-	b.now, b.described, b.permit.cache = 0, nil, nil
+	b.now, b.described, b.permit.conn = 0, nil, nil
 	b.spent, b.pluginInput = 0, 0
 	b.touch = touchedByRound
 	if b.peerLoad != nil {

@@ -35,7 +35,7 @@ type handshake struct {
 	fallback   func(*Batch) Next // runs if the call cannot be made or times out; nil refuses the client
 	pool       *authPool         // runs work; if nil, work gets its own goroutine
 	placement  placement         // where work runs instead, unless it is publishNow; work then does not block
-	lookup     *aclLookup        // the ACL lookup that work performs, if any
+	lookup     *attempt          // the ACL lookup that work performs, if any
 	lastPool   *authPool         // the pool of the latest call for the login
 	recheck    *recheck          // set when the client resumes a session of another user or mountpoint
 	straying   *Session          // see strayingSession

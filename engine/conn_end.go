@@ -197,15 +197,8 @@ func (c *Conn) captureWillAuthor(e *Engine) {
 	if !hasSession {
 		return
 	}
-	a, h := accessOf(&c.acl)
-	if h != nil {
-		w.acl.Store(a)
-		a.mu.Lock()
-		h.outages = nil // the will gets its own full set of retries
-		a.mu.Unlock()
-	}
-	l := c.login()
-	if h != nil || l.rules != nil || l.attributes != nil || e.hasAccessRules() {
+	l, hasReachedSource := c.login(), c.acl.Bequeath(&w.acl)
+	if hasReachedSource || l.rules != nil || l.attributes != nil || e.hasAccessRules() {
 		w.info, w.login = new(c.describe()), l
 	}
 }

@@ -107,7 +107,7 @@ func (c *Conn) setAside(b *Batch, p *packet.Publish, step publishStep) func(*Bat
 		c.unhandled.Add(-1)
 		defer func() {
 			if next != Hold { // a hook may need another lookup
-				finishPacket(&c.acl)
+				c.acl.FinishPacket()
 			}
 		}()
 		defer c.flushAcks(b)

@@ -302,24 +302,6 @@ func BenchmarkManyTopics(b *testing.B) {
 	}
 }
 
-// BenchmarkDecisions is a decision of the access rules about a topic that the connection does not remember, among as
-// many as it does.
-func BenchmarkDecisions(b *testing.B) {
-	size := DefaultSettings().ACLCache.Size
-	var c aclCache
-	topics := make([]string, 4096)
-	for i := range topics {
-		topics[i] = fmt.Sprintf("site/g%02d/d%05d/temp", i/1000, i)
-	}
-	for i := 0; b.Loop(); i++ {
-		key := newACLKey(topics[i%len(topics)], ActionPublish)
-		if c.find(key) != nil {
-			b.Fatalf("%q is remembered", key.topic)
-		}
-		c.put(aclEntry{key, true, 1}, size)
-	}
-}
-
 // BenchmarkConnect is CONNECT, SUBSCRIBE and DISCONNECT of one client.
 func BenchmarkConnect(b *testing.B) {
 	w := newWorld(b)

@@ -24,7 +24,10 @@ func ChecksDeliveries(e *Engine, id string) bool {
 }
 
 // CachedDecisions returns the number of entries in the cache of a connected client.
-func CachedDecisions(e *Engine, id string) int { return len(e.connOf(id).acl.Load().list) }
+func CachedDecisions(e *Engine, id string) int {
+	decisions, _ := e.connOf(id).acl.Len()
+	return decisions
+}
 
 // ForwardRound subscribes a client to filter, and returns a round of BenchmarkForward with its number of messages.
 func ForwardRound(b *testing.B, rules Authorizer, filter string, qos packet.QoS) (e *Engine, round func(), messages int) {

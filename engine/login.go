@@ -70,15 +70,7 @@ func (l *login) renewed(d *Decision) *login {
 // setLogin makes l the login of c. The cached decisions end, because they followed the rules and attributes of the previous one.
 func (c *Conn) setLogin(l *login) {
 	c.loggedIn.Store(l)
-	if l.rules == nil && c.acl.Load() == nil {
-		return
-	}
-	a := cacheOf(&c.acl)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.logins++
-	a.noteRules(l.rules)
-	a.empty()
+	c.acl.NoteLogin(l.rules)
 }
 
 // describeTo fills in the fields of info that come from the login.

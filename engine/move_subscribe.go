@@ -95,7 +95,7 @@ func (c *Conn) changeAfterCuts(b *Batch, change func(*Batch) Next) Next {
 		b.reply.staged = staged
 		next := change(b)
 		if next != Hold {
-			finishPacket(&c.acl)
+			c.acl.FinishPacket()
 		}
 		return next
 	})

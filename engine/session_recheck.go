@@ -108,8 +108,8 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 		switch {
 		case q == nil:
 			r.allowed[k] = allow || c.grantsPartsOf(&r.client, k)
-			forgetVerdicts(&c.acl)
-		case q.failed:
+			c.acl.FinishRequest()
+		case q.HasFailed:
 			b.countUnknown(q, "client refused")
 			hs.why = "the client tried to resume another user's session, and " + unknownText
 			return c.refuse(b, packet.ServerUnavailable)
@@ -118,7 +118,7 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 			return c.startLookup(b, func(b *Batch) Next { return c.checkPending(b, hs) })
 		}
 	}
-	finishPacket(&c.acl)
+	c.acl.FinishPacket()
 	return c.findSession(b, hs)
 }
 
@@ -127,7 +127,7 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 func (c *Conn) grantsPartsOf(client *ClientInfo, k permission.Request) bool {
 	e := c.l.e
 	policy := e.policy()
-	return k.Action == ActionSubscribe && policy.Parts(e.principalOf(client, c.login().rules), k, lastAnswers{&c.acl}) != ""
+	return k.Action == ActionSubscribe && policy.Parts(e.principalOf(client, c.login().rules), k, &c.acl) != ""
 }
 
 // allows reports whether the completed recheck has allowed u.

@@ -179,7 +179,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 				code, x.at.reason = packet.ImplementationSpecificError, subackRefusal
 			}
 			if q := b.unknown; q != nil {
-				if !q.failed {
+				if !q.HasFailed {
 					return c.postponeSubscribe(b, *p, x)
 				}
 				b.unknown = nil

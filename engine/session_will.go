@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
@@ -16,10 +17,10 @@ type will struct {
 	current atomic.Uint32 // its willState; only session_will_state.go changes it
 
 	m     Message
-	delay uint32                   // in seconds
-	info  *ClientInfo              // the client, for the access rules; nil if there are no rules
-	login *login                   // of its client; nil if the will was restored, or if there are no rules
-	acl   atomic.Pointer[aclCache] // the client's cached access rules
+	delay uint32        // in seconds
+	info  *ClientInfo   // the client, for the access rules; nil if there are no rules
+	login *login        // of its client; nil if the will was restored, or if there are no rules
+	acl   backend.Cache // the client's cached access rules
 	// local means that the rules or attributes from the client's login deny the will. They are not persisted, so the will is
 	// neither persisted nor sent to other nodes.
 	local    bool

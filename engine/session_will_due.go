@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -65,7 +66,7 @@ func (b *Batch) continueWill(w *will) {
 	b.receipt = 0 // it must not mark another message if the will has not been published
 	switch {
 	case done:
-	case q != nil && q.failed:
+	case q != nil && q.HasFailed:
 		if inLine && e.closing.Load() { // all lookups fail during a shutdown, so leave the will to the next start
 			if isStored := b.keepWill(w); isStored {
 				return
@@ -78,7 +79,7 @@ func (b *Batch) continueWill(w *will) {
 	default:
 		b.keepWill(w)
 		if q != nil {
-			q.runDetached(b, &w.acl, func(b *Batch) { b.resumeWill(w) })
+			b.runDetached(q, &w.acl, func(b *Batch) { b.resumeWill(w) })
 		} else if !e.waitingWills.park(w) && !e.links.catchUp.holdWill(w) {
 			if !isPostponed || !b.postpone(inLane, func(b *Batch) { b.resumeWill(w) }) {
 				b.resumeWill(w)
@@ -102,7 +103,7 @@ func (b *Batch) mustPostponeWill(w *will) bool {
 
 // tryWill publishes w, or finds that it is not allowed. If done is false, w needs the lookup q, or without one has to wait for an
 // earlier will, for the routes of other nodes, or because it is postponed.
-func (b *Batch) tryWill(w *will, isPostponed bool) (q *aclLookup, done bool) {
+func (b *Batch) tryWill(w *will, isPostponed bool) (q *backend.Lookup, done bool) {
 	e, m := b.e, &w.m
 	if len(m.Topic) > packet.MaxString || !topic.ValidName(m.Topic) || e.cluster.isWillPublished(w) {
 		return nil, true
@@ -145,7 +146,7 @@ func (b *Batch) tryWill(w *will, isPostponed bool) (q *aclLookup, done bool) {
 	b.willOf = cmp.Or(w.connection, b.wall()/int64(time.Microsecond))
 	_, err := b.inject(&own, true)
 	if b.willOf = 0; err != nil {
-		if q := pendingLookup(&w.acl); q != nil && err == packet.NotAuthorized {
+		if q := w.acl.TakePending(); q != nil && err == packet.NotAuthorized {
 			return q, false
 		}
 		e.log.Debug("will rejected", "clientid", w.clientID, "topic", m.Topic, "err", err)
@@ -246,7 +247,7 @@ func (c *Conn) publishAfter(b *Batch, p *packet.Publish, name string, call func(
 		next := then(b)
 		c.flushAcks(b)
 		if next != Hold {
-			finishPacket(&c.acl)
+			c.acl.FinishPacket()
 		}
 		return next
 	})

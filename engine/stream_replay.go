@@ -222,7 +222,7 @@ func (c *Conn) postponeReplay(b *Batch, p packet.Subscribe, x subscribing) Next 
 		b.reply.staged = staged
 		next := c.subscribeRest(b, &p, x)
 		if next != Hold {
-			finishPacket(&c.acl)
+			c.acl.FinishPacket()
 		}
 		return next
 	})

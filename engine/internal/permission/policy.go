@@ -41,6 +41,8 @@ type Source interface {
 	Concerns(c *ClientInfo, action Action) bool
 	// ListsRules reports whether it returns all rules of a client, and not a verdict for each topic.
 	ListsRules() bool
+	// DependsOnOptions reports whether its verdicts may depend on the options of a request.
+	DependsOnOptions() bool
 }
 
 // An Answer is the result of a Source.
@@ -159,4 +161,9 @@ func (p *Policy) Translate(c *ClientInfo, r Request) (_ *ClientInfo, _ Request, 
 	c, filter, ok = p.Scope.ForRules(c, filter)
 	r.Name = ReplayName(start, filter)
 	return c, r, ok
+}
+
+// DependsOnOptions reports whether a verdict of any entry may depend on the options of a request.
+func (p *Policy) DependsOnOptions() bool {
+	return slices.ContainsFunc(p.Entries, func(e Entry) bool { return HasOptionRules(e.Rules) || e.Source != nil && e.Source.DependsOnOptions() })
 }

@@ -1,6 +1,7 @@
 package permission
 
 import (
+	"context"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -137,6 +138,19 @@ func OptionsOf(qos packet.QoS, retain bool) Options {
 
 // Unpack is the inverse of OptionsOf.
 func (o Options) Unpack() (qos packet.QoS, retain bool) { return packet.QoS(o >> 2), o&2 != 0 }
+
+type optionsKey struct{}
+
+// WithOptions returns a context for the call of a source about a request with the options o.
+func WithOptions(ctx context.Context, o Options) context.Context {
+	return context.WithValue(ctx, optionsKey{}, o)
+}
+
+// OptionsIn returns the options of WithOptions, or the unknown ones.
+func OptionsIn(ctx context.Context) Options {
+	o, _ := ctx.Value(optionsKey{}).(Options)
+	return o
+}
 
 // A Request is one question to the access rules.
 type Request struct {

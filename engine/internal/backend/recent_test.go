@@ -1,4 +1,4 @@
-package engine
+package backend
 
 import (
 	"math/rand/v2"

@@ -1,4 +1,4 @@
-package engine
+package backend
 
 import (
 	"bytes"
@@ -39,7 +39,7 @@ func (r *recentTopics) add(name string, options permission.Options) {
 // list returns the topics as requests.
 func (r recentTopics) list() (requests []permission.Request) {
 	for entry := range strings.FieldsFuncSeq(string(r), func(c rune) bool { return c == 0 }) {
-		requests = append(requests, permission.Request{Name: entry[1:], Action: ActionPublish, Options: permission.Options(entry[0] - 1)})
+		requests = append(requests, permission.Request{Name: entry[1:], Action: permission.ActionPublish, Options: permission.Options(entry[0] - 1)})
 	}
 	return requests
 }

@@ -131,7 +131,7 @@ func (c *Conn) recheckOnDriver(b *Batch, isInline bool) {
 	}
 	isLarge := size > manyFilters
 	if isLarge && s.isOutdated(byNewLogin) && s.conn.Load() == c {
-		s.permissions.Store(&permission.Permissions{Waits: true})
+		s.holdDeliveries()
 	}
 	s.subMu.Unlock()
 	if isLarge {
@@ -172,7 +172,7 @@ func (c *Conn) recheckReauthenticated(b *Batch) {
 // recheckFetched applies the rules that a packet of c has fetched to its subscriptions.
 func (c *Conn) recheckFetched(b *Batch) {
 	s := c.session
-	if s.subs.len.Load() == 0 && s.permissions.Load() == nil || b.e.followsOriginal() {
+	if s.subs.len.Load() == 0 && s.permissions.Load() == nil || !b.e.scrutinyFor(0).polls {
 		return
 	}
 	s.markOutdated(0)
@@ -237,7 +237,7 @@ func (s *Session) refresh(filter string) {
 
 // noteNewSource makes the existing subscriptions depend on a source that has been added. Their next delivery has it queried.
 func (e *Engine) noteNewSource() {
-	if !e.followsOriginal() {
+	if e.scrutinyFor(0).polls {
 		e.eachClientSession(e.ctx, func(s *Session) {
 			s.markOutdated(0)
 			s.recheck()
@@ -268,5 +268,13 @@ func (e *Engine) eachClientSession(ctx context.Context, visit func(*Session)) {
 			return
 		}
 		from = some[len(some)-1].clientID + "\x00"
+	}
+}
+
+// refreshIfExpired schedules a refresh if a delivery at now relies on an expired answer. s.mu may be held.
+func (s *Session) refreshIfExpired(p *permission.Permissions, now int64) {
+	if p.RefreshAt != 0 && now >= p.RefreshAt && !s.isOutdated(byExpiry) {
+		s.markOutdated(byExpiry)
+		s.scheduleCheck(laneRefresh)
 	}
 }

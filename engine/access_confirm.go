@@ -27,7 +27,7 @@ func (s *Session) confirmationTime() int64 {
 
 // mayAwaitConfirmation reports whether s is a session whose denials a source has to confirm.
 func (s *Session) mayAwaitConfirmation() bool {
-	return s.isPersistent() && s.e.hasSources() && !s.e.followsOriginal()
+	return s.isPersistent() && s.e.hasSources() && s.e.scrutinyFor(0).polls
 }
 
 // beginConfirmation sets p.confirmAt for a connected client. The instant is not persisted, so a login soon after a start assumes that

@@ -65,7 +65,7 @@ func (x *subject) predictor() *Predictor {
 
 // PredictClient returns a Predictor for a client without a session, of which some facts are missing. It queries no source.
 func (e *Engine) PredictClient(c ClientInfo, missing Facts) *Predictor {
-	x := &subject{s: e.newSession(&StoredSession{}, nil), info: c, policy: e.policy(), answers: new(backend.Cache)}
+	x := &subject{s: e.newSession(&StoredSession{}, nil), info: c, policy: e.policy(), scrutiny: e.scrutinyFor(0), answers: new(backend.Cache)}
 	x.who = e.principalOf(&x.info, nil)
 	return &Predictor{x: x, missing: missing}
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
-	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
@@ -35,6 +34,36 @@ func (s *Session) markOutdated(why causes) {
 }
 
 func (s *Session) isOutdated(why causes) bool { return causes(s.outdated.Load()).has(why) }
+
+// A scrutiny is what the causes of a check and the defaults of the node demand of the judging, which reads neither of those.
+type scrutiny struct {
+	hidesTopics bool // a deny rule hides its topics from wider filters
+
+	polls            bool // the sources are asked again without an event, when an answer has expired or a subscription is suspended
+	renewsAnswers    bool // they are asked even about a subscription that their outdated answers allow
+	asksAboutDenials bool // they are asked about a subscription that seems to be denied
+
+	provesLogin bool // deliveries wait until the sources have confirmed every subscription
+	isNewLogin  bool // what an earlier login was allowed counts for nothing
+	hasNewRules bool // deliveries wait for the sources if the node's own rules deny a subscription
+	endsExcuses bool // a subscription from an API has to pass the rules too
+}
+
+// scrutinyFor translates the causes of a check, which may be 0.
+func (e *Engine) scrutinyFor(why causes) scrutiny {
+	// EMQ and EMQX hide no topics, and never ask about an existing subscription. With their defaults, only an explicit change does.
+	isStrict := !e.settings.Load().ACLWholeFilters
+	return scrutiny{
+		hidesTopics:      isStrict,
+		polls:            isStrict,
+		renewsAnswers:    why.has(byClearedCache) || isStrict && why.has(byExpiry|byNewLogin),
+		asksAboutDenials: why.has(byRules) || isStrict,
+		provesLogin:      isStrict && why.has(byNewLogin),
+		isNewLogin:       why.has(byNewLogin),
+		hasNewRules:      why.has(byRules),
+		endsExcuses:      why.has(byRules | byClearedCache),
+	}
+}
 
 // A check is a series of calls of reconcile, between which the accessQueue fetches answers.
 type check struct {
@@ -72,6 +101,9 @@ type subReview struct {
 	toParts             Parts
 }
 
+// isQueuingOffline reports whether the review of an offline session lets u queue messages.
+func (u subReview) isQueuingOffline() bool { return u.isAllowed || u.to == subProvisional }
+
 // A plan is the result of judging a session. Nothing has been changed yet.
 type plan struct {
 	progress
@@ -104,20 +136,23 @@ func (s *Session) reconcile(b *Batch, k *check) progress {
 // plan judges the subscriptions and the undelivered messages of the session.
 func (x *subject) plan(why causes, k *check) *plan {
 	s := x.s
+	x.scrutiny = s.e.scrutinyFor(why)
 	p := &plan{judge: x.newJudge(), why: why}
 	p.now, p.unreachable = k.since, k.unreachable
 	s.subMu.Lock()
 	for _, u := range s.subs.all() {
 		p.subs = append(p.subs, subReview{sub: u, from: u.standing(), to: u.standing(), toParts: u.parts(), assigned: u.assigned, isAllowed: u.wasAllowed})
 	}
-	if p.mayHaveUngranted = s.mayHaveUngranted(); x.conn != nil {
+	p.mayHaveUngranted = s.mayHaveUngranted()
+	if x.conn != nil {
 		p.beginConfirmation()
 	}
 	s.subMu.Unlock()
 
 	for i := range p.subs {
 		u := &p.subs[i]
-		if p.newerThan = 0; k.isPoll && (u.from == subSuspended || u.isWide()) {
+		p.newerThan = 0
+		if k.isPoll && (u.from == subSuspended || u.isWide()) {
 			p.newerThan = k.since
 		} else if u.from == subSuspended {
 			p.newerThan = p.oldestConfirmingAnswer()
@@ -126,14 +161,16 @@ func (x *subject) plan(why causes, k *check) *plan {
 		case u.from == subSuspended:
 			p.reviewSuspended(u, f)
 		case x.conn == nil: // only the next login has all facts, so an offline session loses nothing
-			if u.isAllowed = f.allowed; f.allowed && p.mayWidenOffline(f) {
+			u.isAllowed = f.allowed
+			if f.allowed && p.mayWidenOffline(f) {
 				u.toParts = u.toParts.Union(f.parts)
 			}
 		default:
 			p.reviewActive(u, f)
 		}
 	}
-	if p.newerThan = 0; x.conn != nil && p.mayHaveUngranted {
+	p.newerThan = 0
+	if x.conn != nil && p.mayHaveUngranted {
 		p.reviewUngranted()
 	}
 	return p
@@ -142,16 +179,18 @@ func (x *subject) plan(why causes, k *check) *plan {
 // mayWidenOffline reports whether an offline session may queue more of a wide filter because of f. A session that was restored lacks the
 // rules of its login, which may deny the rest of the filter. It gains only parts, and only from a change of the rules.
 func (p *plan) mayWidenOffline(f finding) bool {
-	return f.isKnown() && (p.isComplete || f.parts != "" && p.why.has(byRules))
+	return f.isKnown() && (p.isComplete || f.parts != "" && p.scrutiny.hasNewRules)
 }
 
 // reviewSuspended ends the suspension of u if the rules allow it again.
 func (p *plan) reviewSuspended(u *subReview, f finding) {
 	isOffline := p.conn == nil
-	switch u.isAllowed = false; {
+	u.isAllowed = false
+	switch {
 	case isOffline && u.reader != nil: // a replay keeps its position, so it misses nothing until the login
 	case isOffline && f.allowed && f.isKnown(): // it may queue at once, because the login checks it again
-		if u.to, u.isAllowed = subProvisional, true; f.parts != "" || p.mayWidenOffline(f) {
+		u.to, u.isAllowed = subProvisional, true
+		if f.parts != "" || p.mayWidenOffline(f) {
 			u.toParts = f.parts
 		}
 	case f.allowed && f.isFinal():
@@ -164,34 +203,34 @@ func (p *plan) reviewSuspended(u *subReview, f finding) {
 		p.follow(f)
 		p.reviewDenial(u, f)
 		p.resumes = p.resumes || !isOffline && f.question != nil
-		p.polls = p.polls || f.usesSource && !p.s.e.followsOriginal()
+		p.polls = p.polls || f.usesSource && p.scrutiny.polls
 	}
 }
 
 // reviewActive suspends u, a subscription of a connected client, if the rules deny it.
 func (p *plan) reviewActive(u *subReview, f finding) {
-	e, why := p.s.e, p.why
+	e, demands := p.s.e, p.scrutiny
 	p.refreshAt = earliest(p.refreshAt, f.refreshAt)
 
 	// An operator has assigned it in spite of the rules. It follows them only when they change.
-	wasAllowed := u.isAllowed && !why.has(byNewLogin)
-	isExcused := u.assigned && !wasAllowed && !why.has(byRules|byClearedCache)
+	wasAllowed := u.isAllowed && !demands.isNewLogin
+	isExcused := u.assigned && !wasAllowed && !demands.endsExcuses
 
 	// Losing a part of the filter drops messages too, so it counts as a denial until it is certain.
-	if losesPart := u.toParts.Union(f.parts) != f.parts; f.allowed && losesPart && (isExcused || !f.isFinal() || e.lacksRules()) {
+	losesPart := u.toParts.Union(f.parts) != f.parts
+	if losesPart && (isExcused || !f.isFinal() || e.lacksRules()) {
 		f.allowed = false
 	}
 	u.isAllowed = wasAllowed || f.allowed && f.isFinal()
 
-	// EMQ never asks about an existing subscription, so its defaults do that only after an explicit change. The sources may never
-	// have been asked about the originals of copies.
-	isUnproven := u.from == subProvisional || why.has(byNewLogin) && !e.followsOriginal() || why.has(byRules) && f.missing && u.matchesCopies()
-	isInDoubt := !f.allowed && !isExcused && (why.has(byRules) || !e.followsOriginal())
-	wantsNewAnswers := why.has(byClearedCache) || why.has(byExpiry|byNewLogin) && !e.followsOriginal()
+	// The sources may never have been asked about the originals of copies.
+	mayCopyDenied := demands.hasNewRules && f.missing && u.matchesCopies()
+	isUnproven := u.from == subProvisional || demands.provesLogin || mayCopyDenied
+	isInDoubt := !f.allowed && !isExcused && demands.asksAboutDenials
 	// No delivery of a topic outside the parts will start a refresh, so the sources of a wide filter are polled.
 	isPolled := f.allowed && f.usesSource && (f.parts != "" || u.isWide() && !f.isFinal())
 	p.polls = p.polls || isPolled
-	mayAsk := isUnproven || isInDoubt || wantsNewAnswers || isPolled
+	mayAsk := isUnproven || isInDoubt || demands.renewsAnswers || isPolled
 	if mayAsk {
 		p.follow(f)
 	}
@@ -200,7 +239,8 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 	case f.allowed || isExcused:
 		// Nothing is sent until the sources have confirmed this login, or have failed and left their last answers.
 		isUnconfirmed := f.question != nil || f.missing && !isExcused
-		if p.holds = p.holds || isUnproven && isUnconfirmed; !isUnconfirmed {
+		p.holds = p.holds || isUnproven && isUnconfirmed
+		if !isUnconfirmed {
 			u.to = subActive
 		}
 		if f.allowed && !f.missing {
@@ -208,13 +248,13 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 		}
 	case e.lacksRules():
 		// The chain may deny everything as a precaution, which is no reason to drop messages.
-		p.holds, p.retries = p.holds || why.has(byNewLogin) || u.matchesCopies(), true
+		p.holds, p.retries = p.holds || demands.isNewLogin || u.matchesCopies(), true
 	case f.isFinal():
 		u.to, u.isAllowed = subSuspended, false
 	case mayAsk:
 		// An outdated answer suspends nothing while its source can replace it, and a missing one never does. Deliveries stop
 		// only if the denial is new, and not merely because the source has not been asked yet.
-		p.holds = p.holds || isUnproven || why.has(byRules) || f.isKnown()
+		p.holds = p.holds || isUnproven || demands.hasNewRules || f.isKnown()
 	}
 }
 
@@ -222,7 +262,7 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 // allowed either. They must go, because a FIFO queue cannot keep them without blocking the others.
 func (p *plan) reviewUngranted() {
 	s := p.s
-	if p.why.has(byNewLogin) && !s.e.followsOriginal() && !p.who.Exempt {
+	if p.scrutiny.provesLogin && !p.who.Exempt {
 		// Permissions.CoveringOlder judges the messages of ended subscriptions by the listed rules, which must be those of this login.
 		p.found = finding{}
 		p.policy.List(p.who, p.judge)
@@ -313,7 +353,8 @@ func (p *plan) applyConnected(b *Batch, c *change) {
 	var allowed []*sub
 	for _, u := range p.subs {
 		s.setParts(b, u.sub, u.toParts)
-		switch u.wasAllowed = u.isAllowed; {
+		u.wasAllowed = u.isAllowed
+		switch {
 		case u.to == u.from:
 		case u.to == subSuspended:
 			c.suspended = append(c.suspended, u.sub)
@@ -325,7 +366,7 @@ func (p *plan) applyConnected(b *Batch, c *change) {
 	// The order ensures that the router never matches a subscription whose grant the permissions lack.
 	s.suspend(b, c.suspended)
 	p.holds = p.holds || len(c.suspended) > 0 && s.mayHaveUngranted()
-	for _, q := range p.grantAll(allowed, p.holds, p.refreshAt) {
+	for _, q := range p.grantJudged(allowed) {
 		p.found = finding{}
 		p.Answer(q.Entry, q.Client, q.Request)
 		p.follow(p.found)
@@ -362,38 +403,16 @@ func (p *plan) applyOffline(b *Batch) {
 	if !revives && (old.Listing() == nil || losesGrant) {
 		return
 	}
-	listing := p.policy.List(p.who, p.answers)
-	departure := old.Departure()
-	if departure.Listing() == nil || departure.Waits {
-		departure = permission.New(listing)
-		for _, u := range s.activeSubs() {
-			departure = departure.With(wholeGrant(listing, u))
-		}
-	}
-	now := permission.New(listing)
+	p.widenOffline() // first, so that the router never matches what the permissions lack
 	for _, u := range p.subs {
-		if !u.isAllowed && u.to != subProvisional {
-			continue
+		if u.isQueuingOffline() {
+			s.setParts(b, u.sub, u.toParts)
 		}
-		s.setParts(b, u.sub, u.toParts)
-		g, missing := listing.Grant(p.describeSub(u.sub), p.answers)
-		if len(missing) > 0 || !u.isAllowed {
-			g = wholeGrant(listing, u.sub)
-		}
-		now = now.With(g)
-	}
-	now.Number = s.e.shares.nextSort()
-	s.permissions.Store(now.Or(departure))
-	for _, u := range p.subs {
 		if u.to != u.from {
 			s.setStanding(b, u.sub, u.to)
 		}
 	}
 }
-
-// followsOriginal reports whether the node has the defaults of EMQ or EMQX. Those hide no topics, and do not query the sources again on
-// their own.
-func (e *Engine) followsOriginal() bool { return e.settings.Load().ACLWholeFilters }
 
 // lacksRules reports whether the chain may deny everything as a precaution, or may lack the sources of plugins that do not run yet.
 func (e *Engine) lacksRules() bool {

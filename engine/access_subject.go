@@ -65,12 +65,13 @@ type subject struct {
 	info       ClientInfo
 	who        permission.Principal
 	policy     permission.Policy
+	scrutiny   scrutiny
 	answers    *backend.Cache // as permission.Answers, it gives the last answers, however old they are
 }
 
 // subject describes the client of c, which has a session.
 func (c *Conn) subject() *subject {
-	x := &subject{s: c.session, conn: c, isComplete: true, policy: c.l.e.policy(), answers: &c.acl}
+	x := &subject{s: c.session, conn: c, isComplete: true, policy: c.l.e.policy(), scrutiny: c.l.e.scrutinyFor(0), answers: &c.acl}
 	c.describeTo(&x.info)
 	x.who = permission.Principal{Client: &x.info, Rules: c.login().rules, Exempt: c.bypassesRules(), WideFilters: c.l.e.grantsWideFilters(c.zone.load())}
 	return x
@@ -86,7 +87,7 @@ func (e *Engine) subjectOf(s *Session) *subject {
 		e.sessions.mu.RUnlock()
 		return c.subject()
 	}
-	x := &subject{s: s, isComplete: l != nil, policy: e.policy(), answers: s.leftAnswers()}
+	x := &subject{s: s, isComplete: l != nil, policy: e.policy(), scrutiny: e.scrutinyFor(0), answers: s.leftAnswers()}
 	info, t := &x.info, e.tenants.of(s.clientID)
 	*info = ClientInfo{ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, Zone: s.zone.Load().name}
 	info.Mountpoint, info.Tenant = s.mountpoint(), t.nameOrEmpty()
@@ -243,4 +244,23 @@ func earliest(a, b int64) int64 {
 		return b
 	}
 	return a
+}
+
+// trimAnswers forgets the verdicts on filters that c has no subscription to, once they outnumber the others.
+func (c *Conn) trimAnswers() {
+	const spare = 32
+	s := c.session
+	if _, answers := c.acl.Len(); answers <= 2*int(s.subs.len.Load())+spare {
+		return
+	}
+	x, filters := c.subject(), map[string]bool{}
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	for _, u := range s.subs.all() {
+		for r := range u.requests {
+			_, r, _ = x.policy.Translate(&x.info, r)
+			filters[r.Name] = true
+		}
+	}
+	c.acl.Trim(func(filter string) bool { return filters[filter] })
 }

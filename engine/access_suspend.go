@@ -131,7 +131,7 @@ func (p *plan) report(b *Batch, k *check, c change) {
 	log(&v.reactivations, slog.LevelInfo, "suspended subscriptions are allowed again", "subscriptions", c.reactivated)
 	switch {
 	case p.conn == nil || k.isInline:
-	case len(c.suspended) > 0 && !p.why.has(byNewLogin) && p.conn.disconnectsOnDenial(e):
+	case len(c.suspended) > 0 && !p.scrutiny.isNewLogin && p.conn.disconnectsOnDenial(e):
 		p.conn.end(b, ending{reason: ReasonNotAllowed, code: packet.NotAuthorized, text: suspensionText})
 	case c.wakes:
 		s.pump(b, p.conn)

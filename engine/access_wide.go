@@ -38,7 +38,9 @@ func (u *sub) storeParts(parts Parts) {
 }
 
 // grantsWideFilters reports whether the clients of z can have wide filters.
-func (e *Engine) grantsWideFilters(z *Zone) bool { return z.ACLWideFilters && !e.followsOriginal() }
+func (e *Engine) grantsWideFilters(z *Zone) bool {
+	return z.ACLWideFilters && e.scrutinyFor(0).hidesTopics
+}
 
 // allowedFilter is Conn.allowed for the filter of a SUBSCRIBE, which may be granted in parts.
 func (c *Conn) allowedFilter(b *Batch, filter string, qos packet.QoS) (parts Parts, ok bool) {
@@ -66,23 +68,6 @@ func (s *Session) setParts(b *Batch, u *sub, parts Parts) {
 	s.subs.count(u, 1)
 	s.subState.set(subsChanged, true)
 	s.subState.set(subsCoverQueue, false)
-}
-
-// restoreGrant limits a session that was restored, imported or moved here to the stored parts of its wide filters, until its client returns.
-// u is about to be added. s.subMu is held, or s is not yet shared.
-func (s *Session) restoreGrant(u *sub) {
-	p := s.permissions.Load()
-	if u.isSuspended() || p.Listing() == nil && !u.isWide() {
-		return
-	}
-	if p.Listing() == nil {
-		p = permission.WithoutRules()
-		p.Number = s.e.shares.nextSort()
-		for _, earlier := range s.activeSubs() {
-			p = p.With(wholeGrant(p.Listing(), earlier))
-		}
-	}
-	s.permissions.Store(p.With(wholeGrant(p.Listing(), u)))
 }
 
 // excludes reports whether an active, unshared subscription of s matches a topic that is outside its parts.

@@ -44,18 +44,11 @@ func (e *Engine) RedirectPersistent(ctx context.Context, from string, maxBytes i
 // [Engine.DisconnectForShutdown] treats the clients that leave from now on as connected ones.
 func (e *Engine) AnnounceShutdown() { e.shutdownAnnounced.Store(true) }
 
-// hasLeftForShutdown reports whether the last connection of s has ended after AnnounceShutdown.
-func (e *Engine) hasLeftForShutdown(s *Session) bool {
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	return s.leftForShutdown
-}
-
 // DisconnectForShutdown is RedirectClients for a node that is about to stop. Clients are told that the server is shutting
 // down (0x8B), and the result omits the sessions that were already offline. The last call waits until the other nodes have
 // the clients' last messages and wills, and the messages that ended sessions have left to their share groups.
 func (e *Engine) DisconnectForShutdown(ctx context.Context, from string) (clientIDs []string, next string, err error) {
-	isConnected := func(s *Session) bool { return s.conn.Load() != nil || e.hasLeftForShutdown(s) }
+	isConnected := func(s *Session) bool { return s.conn.Load() != nil || s.status().leftForShutdown }
 	clientIDs, next, err = e.homes.disconnectPage(ctx, from, ending{reason: ReasonShutdown, code: packet.ServerShuttingDown}, isConnected)
 	if next == "" && err == nil {
 		e.awaitPassed(ctx)

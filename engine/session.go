@@ -24,68 +24,68 @@ type (
 // Session holds the state of one client ID: its subscriptions, queue, in-flight window and will. It may outlive its
 // connections. It has no exported methods; see [SessionInfo].
 type Session struct {
-	e               *Engine
-	clientID        string
-	zone            atomic.Pointer[zoneRef]
-	createdAt       int64 // wall time, as a Unix time in nanoseconds
-	timer           timer
-	conn            atomic.Pointer[Conn]                   // changed with sessions.mu and mu held
-	link            *linkSession                           // the state of a kindLink, or nil
-	outbox          *Outbox                                // the state of a kindOutbox, or nil
-	stream          *stream                                // the state of a kindStream, or nil
-	moving          atomic.Pointer[moving]                 // set while the session moves between nodes
-	bound           atomic.Pointer[bound]                  // set while it is above its share of disk or memory; changed with mu held
-	screen          atomic.Pointer[screen]                 // set after a recheck has removed subscriptions
-	permissions     atomic.Pointer[permission.Permissions] // nil while deliveries need no check; set with subMu held
-	mounting        atomic.Pointer[mounting]               // nil while it is unknown; see Session.mountpoint
-	persisted       atomic.Pointer[persistedState]         // nil if the session is not persisted; changed with mu held
-	username        string                                 // this and the next two are from the last connection; guarded by sessions.mu
-	hasUsername     bool
-	cleanStart      bool
-	leftForShutdown bool          // see Engine.AnnounceShutdown; guarded by sessions.mu
-	subState        subState      // guarded by subMu
-	kind            sessionKind   // immutable
-	outdated        atomic.Uint32 // see causes
-	successors      atomic.Int32  // see Conn.keepMemberships
-	unfit           atomic.Uint32 // messages that have expired or were too large for the client
-	sameUser        userRing      // guarded by sessions.mu
-	lastLogin       *login        // nil until a connection to this process has ended; guarded by sessions.mu
+	e           *Engine
+	clientID    string
+	zone        atomic.Pointer[zoneRef]
+	createdAt   int64 // wall time, as a Unix time in nanoseconds
+	timer       timer
+	conn        atomic.Pointer[Conn]                   // changed with sessions.mu and mu held
+	link        *linkSession                           // the state of a kindLink, or nil
+	outbox      *Outbox                                // the state of a kindOutbox, or nil
+	stream      *stream                                // the state of a kindStream, or nil
+	moving      atomic.Pointer[moving]                 // set while the session moves between nodes
+	bound       atomic.Pointer[bound]                  // set while it is above its share of disk or memory; changed with mu held
+	screen      atomic.Pointer[screen]                 // set after a recheck has removed subscriptions
+	permissions atomic.Pointer[permission.Permissions] // nil while deliveries need no check; set with subMu held
+	mounting    atomic.Pointer[mounting]               // nil while it is unknown; see Session.mountpoint
+	persisted   atomic.Pointer[persistedState]         // nil if the session is not persisted; changed with mu held
+	username    string                                 // this and the next two are from the last connection; guarded by sessions.mu
+	hasUsername bool
+	cleanStart  bool
+	subState    subState      // guarded by subMu
+	kind        sessionKind   // immutable
+	outdated    atomic.Uint32 // see causes
+	successors  atomic.Int32  // see Conn.keepMemberships
+	unfit       atomic.Uint32 // messages that have expired or were too large for the client
+	sameUser    userRing      // guarded by sessions.mu
+	lastLogin   *login        // nil until a connection to this process has ended; guarded by sessions.mu
 
 	// mu guards the fields from here to subMu. session_handles.go says who may use them.
-	mu         sync.Mutex
-	dead       bool       // the session has ended and accepts nothing
-	superseded bool       // its client has a newer session on another node, so its messages are lost
-	alarmed    bool       // the queue_high_watermark alarm is raised
-	armed      bool       // the timer is set for a retry or a trim
-	feeding    bool       // a goroutine is looking up the first feed's messages
-	due        bool       // the session is scheduled for more retained messages
-	proof      ownerProof // what the last login has verified
-	queue      queue.Queue
-	pages      *sessionPages // nil until the pager has had to know of the queue
-	window     queue.Window
-	flow       *inflight.Controller  // sizes an adaptive window; nil unless considerGrowth has found that it may grow
-	trend      *inflight.Trend       // nil while there is no backlog
-	unsent     int32                 // slots of the window that have not been sent on the current connection
-	comp       int32                 // slots that await PUBCOMP
-	rel        *packetid.AwaitingRel // QoS 2 messages from the client that await PUBREL
-	feeds      feedList              // subscriptions with undelivered retained messages
-	readers    *sessionReaders       // nil until the session has had a replay subscription
-	fedAhead   map[string]uint32     // topics that the feeds up to this number must skip; see feedAhead
-	stale      *staleTopics          // the topics whose last retained value was outdated when it was sent, or nil
-	feedNumber uint32                // number of the newest feed
-	carried    int32                 // length of the queue when the last connection ended
-	busyIn     *[]*sub               // the share groups that wait for the session to have room; see share_balance.go
-	expiry     uint32                // session expiry interval of the last connection, in seconds
-	ackTime    int32                 // see timeAck; 0 if nothing was acknowledged since the last mark
-	fence      Fence                 // of the claim to the client ID, or zero
-	expireAt   int64                 // the instant of expiry; 0 if connected or if it never expires
-	will       *will                 // a will that waits for its delay
-	willAt     int64                 // the instant at which will is due
-	enqueued   int64
-	delivered  int64         // messages sent on earlier connections
-	dropped    int64         // messages dropped for lack of room, or from unreadable pages; not expired or denied ones
-	sweepAt    int64         // when to remove expired messages from the queue; 0 if none can expire
-	detour     atomic.Uint32 // the detour bits; changed with mu held
+	mu              sync.Mutex
+	dead            bool       // the session has ended and accepts nothing
+	superseded      bool       // its client has a newer session on another node, so its messages are lost
+	alarmed         bool       // the queue_high_watermark alarm is raised
+	armed           bool       // the timer is set for a retry or a trim
+	feeding         bool       // a goroutine is looking up the first feed's messages
+	due             bool       // the session is scheduled for more retained messages
+	leftForShutdown bool       // see Engine.AnnounceShutdown
+	proof           ownerProof // what the last login has verified
+	queue           queue.Queue
+	pages           *sessionPages // nil until the pager has had to know of the queue
+	window          queue.Window
+	flow            *inflight.Controller  // sizes an adaptive window; nil unless considerGrowth has found that it may grow
+	trend           *inflight.Trend       // nil while there is no backlog
+	unsent          int32                 // slots of the window that have not been sent on the current connection
+	comp            int32                 // slots that await PUBCOMP
+	rel             *packetid.AwaitingRel // QoS 2 messages from the client that await PUBREL
+	feeds           feedList              // subscriptions with undelivered retained messages
+	readers         *sessionReaders       // nil until the session has had a replay subscription
+	fedAhead        map[string]uint32     // topics that the feeds up to this number must skip; see feedAhead
+	stale           *staleTopics          // the topics whose last retained value was outdated when it was sent, or nil
+	feedNumber      uint32                // number of the newest feed
+	carried         int32                 // length of the queue when the last connection ended
+	busyIn          *[]*sub               // the share groups that wait for the session to have room; see share_balance.go
+	expiry          uint32                // session expiry interval of the last connection, in seconds
+	ackTime         int32                 // see timeAck; 0 if nothing was acknowledged since the last mark
+	fence           Fence                 // of the claim to the client ID, or zero
+	expireAt        int64                 // the instant of expiry; 0 if connected or if it never expires
+	will            *will                 // a will that waits for its delay
+	willAt          int64                 // the instant at which will is due
+	enqueued        int64
+	delivered       int64         // messages sent on earlier connections
+	dropped         int64         // messages dropped for lack of room, or from unreadable pages; not expired or denied ones
+	sweepAt         int64         // when to remove expired messages from the queue; 0 if none can expire
+	detour          atomic.Uint32 // the detour bits; changed with mu held
 
 	subMu  sync.Mutex   // guards subs and subState; taken before router.mu and sessions.mu
 	shared atomic.Int32 // number of shared subscriptions

@@ -77,6 +77,7 @@ type sessionStatus struct {
 
 	dead, superseded bool
 	holdsBack        bool // a move holds new deliveries back
+	leftForShutdown  bool // its last connection has ended after Engine.AnnounceShutdown
 	willWaits        bool // its will is due, and waits for an access check
 
 	expiry   uint32
@@ -105,7 +106,7 @@ func (v sessionView) status() sessionStatus {
 	mv := s.moving.Load()
 	return sessionStatus{
 		conn: s.conn.Load(), moving: mv, fence: s.fence, dead: s.dead, superseded: s.superseded,
-		holdsBack: s.holdsBack(), willWaits: s.will.isDue(),
+		holdsBack: s.holdsBack(), leftForShutdown: s.leftForShutdown, willWaits: s.will.isDue(),
 		expiry: s.expiry, expireAt: s.expireAt, newest: v.newest(),
 		queued: s.queue.Len(), bytes: s.queue.Bytes(), paged: s.queue.Paged().Messages, inflight: s.window.Live(), awaitingComp: int(s.comp),
 		releases: s.rel.Len(), enqueued: s.enqueued, dropped: s.dropped, deliveredEarlier: s.delivered, proof: s.proof,

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 )
 
 func TestRecentTopicsKeepTheLastThatFit(t *testing.T) {
@@ -19,7 +21,7 @@ func TestRecentTopicsKeepTheLastThatFit(t *testing.T) {
 			}
 		}
 		recent.add(name, 0)
-		if !slices.EqualFunc(recent.list(), want, func(r AccessRequest, name string) bool { return r.Name == name }) || cap(recent) > 302 {
+		if !slices.EqualFunc(recent.list(), want, func(r permission.Request, name string) bool { return r.Name == name }) || cap(recent) > 302 {
 			t.Fatalf("after %q: got %v in %d bytes, want %q", name, recent.list(), cap(recent), want)
 		}
 	}

@@ -56,6 +56,7 @@ type table rules
 
 func (table) Concerns(*ClientInfo, Action) bool { return true }
 func (table) ListsRules() bool                  { return true }
+func (table) DependsOnOptions() bool            { return false }
 
 func (t table) Answer(*Entry, *ClientInfo, Request) (Answer, bool) {
 	return Answer{IsList: true, Rules: rules(t)}, t != nil

@@ -62,8 +62,11 @@ func (p *Permissions) With(g Grant) *Permissions {
 	return &next
 }
 
-// Without returns p without the grant of the named subscription.
+// Without returns p without the grant of the named subscription. p may be nil.
 func (p *Permissions) Without(name string) *Permissions {
+	if p.Listing() == nil {
+		return p
+	}
 	next := *p
 	next.grants, next.lost = &grantNode{Grant{name: name}, p.grants}, p.lost+1
 	return &next

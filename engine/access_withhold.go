@@ -1,0 +1,101 @@
+package engine
+
+import (
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+)
+
+// This file counts and explains the messages that the rules hide, and the filters that they refuse.
+
+// dropWithheld is the reason for ending a delivery that the permissions hide. Batch.dropped does not count it as a drop.
+const dropWithheld = "withheld"
+
+// hides reports whether the rules are known to hide a topic from the client of s.
+func (s *Session) hides(name string) bool { return s.permissions.Load().Hides(name) }
+
+// isHiddenSharedDelivery reports whether p is a delivery of a share group that s may not receive, and that may pass to another member.
+func (s *Session) isHiddenSharedDelivery(p *slot) bool {
+	begun := p.QoS == 2 && p.Flags&queue.Sent != 0 // [MQTT-4.8.2-5]
+	return p.Group != nil && p.QoS > 0 && !begun && s.hides(p.Msg.Topic)
+}
+
+// withhold counts a message that the permissions of s hide, and schedules the log line for the client's first one.
+func (b *Batch) withhold(s *Session, name string) {
+	b.counts[MessagesWithheld]++
+	p := s.permissions.Load()
+	if p != nil { // a source may have allowed the topic since
+		s.refreshIfExpired(p, b.now)
+	}
+	access := s.ensureAccess()
+	if last, clipped := access.lastWithheld.Load(), clipName(name); last == nil || *last != clipped {
+		access.lastWithheld.Store(new(strings.Clone(clipped)))
+	}
+	if access.withheld.Add(1) == 1 {
+		if suppressed, ok := mayLog(&b.e.revocation.withholdings, b.now); ok {
+			b.withheld = append(b.withheld, firstWithheld{s, p, string([]byte(name)), suppressed}) // name may be in a read buffer
+		}
+	}
+}
+
+// firstWithheld waits until no lock is held, to be logged.
+type firstWithheld struct {
+	s           *Session
+	permissions *permission.Permissions
+	topic       string
+	suppressed  int64
+}
+
+func (b *Batch) logWithheld() {
+	for _, x := range b.withheld {
+		b.e.log.Warn("message withheld: an access rule denies its topic", "clientid", x.s.clientID, "username", x.s.names().Username,
+			"topic", clipName(x.topic), "rule", x.permissions.HidingRule(x.topic), loglimit.Key, x.suppressed)
+	}
+	b.withheld = nil
+}
+
+// WithholdingRule names the access rule that hides a topic from the subscriptions of a client on this node, or returns "".
+func (e *Engine) WithholdingRule(clientID, topic string) string {
+	if s := e.sessionOf(clientID); s != nil {
+		return s.permissions.Load().HidingRule(topic)
+	}
+	return ""
+}
+
+// refuseFilter logs the first filter that the access rules deny c, because an MQTT 3 client often ignores the return code.
+func (c *Conn) refuseFilter(b *Batch, filter string, qos packet.QoS) packet.ReasonCode {
+	if b.unknown != nil || c.loggedRefusal {
+		return packet.NotAuthorized
+	}
+	if suppressed, ok := mayLog(&b.e.revocation.refusals, b.now); ok {
+		c.loggedRefusal = true
+		b.e.log.Warn("subscription refused by the access rules", "clientid", c.session.clientID, "username", c.username,
+			"filter", clipName(filter), "rule", c.subject().nameRefusal(filter, qos), loglimit.Key, suppressed)
+	}
+	return packet.NotAuthorized
+}
+
+// nameRefusal names what has just denied a filter. No lock is held.
+func (x *subject) nameRefusal(filter string, qos packet.QoS) string {
+	r := permission.Request{Name: filter, Action: ActionSubscribe, Options: permission.OptionsOf(qos, false)}
+	var last *permission.Entry
+	d := x.policy.Decide(x.who, r, x.newJudge(), func(entry *permission.Entry, _ Verdict) { last = entry })
+	c, r, _ := x.policy.Translate(&x.info, r)
+	switch d.Stage {
+	case permission.OutOfScope:
+		return "the filter is outside the client's tenant"
+	case permission.ByLogin:
+		return permission.NameDenial(x.who.Rules, "the rules of the client's login", c, r.Name)
+	case permission.ByEntry:
+		rules := last.Rules
+		if last.Source != nil {
+			a, _ := x.answers.Answer(last, c, r)
+			rules = a.Rules
+		}
+		return permission.NameDenial(rules, last.Name, c, r.Name)
+	}
+	return "no rule allows the filter (mqtt.acl_nomatch)"
+}

@@ -224,6 +224,13 @@ func RequestOptions(ctx context.Context) (qos packet.QoS, retain, known bool) {
 	return qos, retain, o != 0
 }
 
+type backgroundCheckKey struct{}
+
+// IsBackgroundCheck reports whether the engine calls a RuleSource or TopicSource with ctx to check existing subscriptions. The engine
+// limits such calls itself, and takes a failure as the server's word on that client. A source must therefore send each of them, even
+// if the calls for other clients have failed.
+func IsBackgroundCheck(ctx context.Context) bool { return ctx.Value(backgroundCheckKey{}) != nil }
+
 // Selective is implemented by a RuleSource or TopicSource that applies only to some clients, such as those with a
 // username. The source is skipped for a client if Concerns returns false. Concerns must not block.
 type Selective interface{ Concerns(c *ClientInfo) bool }

@@ -38,6 +38,19 @@ func (a *eventAlarm) update(now int64, lifetime time.Duration, applies bool) (ev
 	return "", false
 }
 
+// tickAlarm raises and clears the alarm with the definition d, which a reports. If message is not empty, it is logged with the alarm.
+func (e *Engine) tickAlarm(now int64, a *eventAlarm, d *alarm.Definition, applies bool, message, advice string) {
+	event, hasEnded := a.update(now, d.Lifetime, applies)
+	if hasEnded {
+		e.alarms.Clear(d.ID())
+	} else if event != "" {
+		if message != "" {
+			e.log.Warn(message, "detail", event, "advice", advice)
+		}
+		e.alarms.Raise(d.New(event + "; " + advice + "."))
+	}
+}
+
 // tickAccessAlarms raises and clears the alarms about what only a default or a missing plugin has denied.
 func (e *Engine) tickAccessAlarms(now int64) {
 	if a := &e.refusedNewcomer; a.clearAt != 0 || a.event.Load() != nil {
@@ -54,18 +67,11 @@ func (e *Engine) tickAccessAlarms(now int64) {
 		}
 	}
 	e.retainer.tickAlarm(now)
-	const verifyAdvice = "have the login verify the username, or grant the topic by client ID; mqtt.trust_usernames = on lets every client use any user's rights"
-	if event, hasEnded := e.unverified.update(now, alarm.UsernameUnverified.Lifetime, e.settings.Load().VerifyUsernames); hasEnded {
-		e.alarms.Clear(alarm.UsernameUnverified.ID())
-	} else if event != "" {
-		e.log.Warn("access denied: the username is not verified", "detail", event, "advice", verifyAdvice)
-		e.alarms.Raise(alarm.UsernameUnverified.New(event + "; " + verifyAdvice + "."))
-	}
-	const advice = "allow the topic in the access rules; to keep denying it without this alert, end the rules with {deny, all}. or set mqtt.acl_nomatch to deny"
-	if event, hasEnded := e.unmatched.update(now, alarm.PublishUnmatched.Lifetime, e.settings.Load().ACLAllowLists); hasEnded {
-		e.alarms.Clear(alarm.PublishUnmatched.ID())
-	} else if event != "" {
-		e.log.Warn("message denied: no access rule allows it", "detail", event, "advice", advice)
-		e.alarms.Raise(alarm.PublishUnmatched.New(event + "; " + advice + "."))
-	}
+	settings := e.settings.Load()
+	e.tickAlarm(now, &e.unverified, alarm.UsernameUnverified, settings.VerifyUsernames, "access denied: the username is not verified",
+		"have the login verify the username, or grant the topic by client ID; mqtt.trust_usernames = on lets every client use any user's rights")
+	e.tickAlarm(now, &e.unmatched, alarm.PublishUnmatched, settings.ACLAllowLists, "message denied: no access rule allows it",
+		"allow the topic in the access rules; to keep denying it without this alert, end the rules with {deny, all}. or set mqtt.acl_nomatch to deny")
+	e.tickAlarm(now, &e.revocation.checksBehind, alarm.AccessChecksBehind, true, "checks of subscriptions are behind",
+		"raise the plugin's pool size or acl_cache_ttl, or make the backend faster")
 }

@@ -26,6 +26,8 @@ type revocation struct {
 	demotionCheck callback[func(*ClientInfo) bool]
 	spellings     spellingIndex
 
+	checksBehind eventAlarm
+
 	subscriptions, clients                  atomic.Int64 // see Revocations
 	suspensions, reactivations, disconnects loglimit.Limiter
 	withholdings, refusals, removals        loglimit.Limiter
@@ -84,7 +86,7 @@ func (e *Engine) recheckSessions(ctx context.Context, usernames []string, isDue 
 	var pending []<-chan struct{}
 	e.eachSessionOfUsers(ctx, usernames, func(s *Session) {
 		if isDue(s) && s.recheck() {
-			pending = append(pending, s.scheduleAwaitedCheck(laneUrgent))
+			pending = append(pending, s.scheduleAwaitedCheck())
 		}
 	})
 	for _, done := range pending {
@@ -113,7 +115,7 @@ func (s *Session) scheduleRest(left progress) (isUrgent bool) {
 	case isUrgent:
 		s.scheduleCheck(laneUrgent)
 	case len(left.questions) > 0 && (s.conn.Load() == nil || s.isOutdated(byClearedCache)):
-		s.scheduleCheck(laneCleared)
+		s.scheduleCheck(laneSoon)
 	case !left.isSettled() || left.polls:
 		s.scheduleCheck(laneRefresh)
 	}
@@ -231,7 +233,7 @@ func (s *Session) refresh(filter string) {
 		return
 	}
 	if s.markOutdated(byClearedCache); s.conn.Load() != nil || s.needsCheck() {
-		s.scheduleCheck(laneCleared)
+		s.scheduleCheck(laneSoon)
 	}
 }
 

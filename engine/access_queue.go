@@ -6,60 +6,61 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/list"
-	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
-// accessQueue fetches the answers that outdated sessions need, and reconciles them. It has at most one job for each session.
+// accessQueue runs the checks of outdated sessions in the background. It has at most one job for each session.
+//
+// A job first passes the line for judging, which queries no source and is therefore never slow. If it lacks answers, it then takes
+// turns in the line of their source (access_line.go). It ends when nothing is missing, or waits for a timer and begins again.
 type accessQueue struct {
-	mu    sync.Mutex // only wheel.mu is taken under it
-	jobs  map[*Session]*accessJob
-	lanes [len(accessLanes)]struct {
-		waiting list.List[*accessJob]
-		workers int
-	}
+	mu      sync.Mutex // guards the jobs and all lines; only wheel.mu is taken under it
+	jobs    map[*Session]*accessJob
+	judging accessLine
 }
 
-// An accessLane has its own workers, so that no kind of job waits behind a less urgent one. A lower value is more urgent.
+// An accessLane is the urgency of a job. A lower value is more urgent.
 type accessLane uint8
 
 const (
 	laneUrgent  accessLane = iota // a connected client gets no messages until the sources have answered
-	laneRetry                     // likewise, after a failure
-	laneCleared                   // an operator has asked for new answers
+	laneSoon                      // likewise after a failure, or an operator has asked for new answers
 	laneRefresh                   // an answer has expired
 	lanePoll                      // a subscription is suspended
+	laneHung                      // the job's last query has timed out
 	noLane
 )
 
-// accessLanes leaves room in the auth pools for the clients' own packets. The lanes that nobody waits for make fewer than 1,000
-// queries per second each.
-var accessLanes = [noLane]struct {
-	workers int
-	pause   time.Duration // after each query
-}{
-	laneUrgent: {workers: 16}, laneRetry: {workers: 16}, laneCleared: {workers: 16},
-	laneRefresh: {2, 2 * time.Millisecond}, lanePoll: {2, 2 * time.Millisecond},
-}
+const (
+	// maxPollInterval bounds the time between two queries about a suspended subscription.
+	maxPollInterval = time.Minute
+	// maxCheckRounds bounds the rounds of queries in one check, in case the rules change as fast as the answers arrive.
+	maxCheckRounds = 8
+)
 
-// maxPollInterval bounds the time between two queries about a suspended subscription.
-const maxPollInterval = time.Minute
-
-// An accessJob waits in a lane, runs, or waits for its timer. accessQueue.mu guards its fields.
+// An accessJob waits in a line, runs, or waits for its timer. accessQueue.mu guards its fields, except that check belongs to the
+// goroutine that runs it.
 type accessJob struct {
-	s         *Session
-	place     list.Node[*accessJob]
-	lane      accessLane // of its next run, or noLane
-	isRunning bool
-	queuedAt  time.Time
-	done      chan struct{} // closed after its next run; nil if nobody waits for that
+	s     *Session
+	check check
+	lane  accessLane // of its check, or noLane while it waits for its timer
+	again accessLane // of an event that has arrived while it was running, or noLane
 
-	timer     timer
-	timerLane accessLane
-	createdAt int64
-	backoff   time.Duration
+	line      *accessLine // in which it waits, or nil
+	place     list.Node[*accessJob]
+	placeLane accessLane
+	queuedAt  int64
+	isRunning bool
+
+	// These are closed at the end of a check. A run that has begun before a caller has arrived does not count for that caller.
+	awaited, awaitedNext []chan struct{}
+
+	timer       timer
+	timerLane   accessLane
+	pollingFrom int64 // the instant of the last event that makes a change of the sources likely
+	backoff     time.Duration
 }
 
-// scheduleCheck schedules a check of s. Session.mu may be held.
+// scheduleCheck schedules a check of s. Session.mu and Conn.mu may be held.
 func (s *Session) scheduleCheck(lane accessLane) {
 	q := &s.e.revocation.queue
 	q.mu.Lock()
@@ -67,46 +68,43 @@ func (s *Session) scheduleCheck(lane accessLane) {
 	q.schedule(s, lane)
 }
 
-// scheduleAwaitedCheck is scheduleCheck with a channel that is closed after the check.
-func (s *Session) scheduleAwaitedCheck(lane accessLane) <-chan struct{} {
-	q := &s.e.revocation.queue
+// scheduleAwaitedCheck schedules an urgent check, and returns a channel that is closed after it.
+func (s *Session) scheduleAwaitedCheck() <-chan struct{} {
+	q, done := &s.e.revocation.queue, make(chan struct{})
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	j := q.schedule(s, lane)
-	if j.done == nil {
-		j.done = make(chan struct{})
-	}
-	return j.done
+	j := q.jobOf(s)
+	j.awaitedNext = append(j.awaitedNext, done)
+	q.schedule(s, laneUrgent)
+	return done
 }
 
-// schedule makes the job of s run in lane, unless it waits in a more urgent one. q.mu is held.
-func (q *accessQueue) schedule(s *Session, lane accessLane) *accessJob {
+// jobOf returns the job of s, which it creates if necessary. q.mu is held.
+func (q *accessQueue) jobOf(s *Session) *accessJob {
 	j := q.jobs[s]
 	if j == nil {
 		if q.jobs == nil {
 			q.jobs = map[*Session]*accessJob{}
 		}
-		j = &accessJob{s: s, lane: noLane, createdAt: s.e.time()}
+		j = &accessJob{s: s, lane: noLane, again: noLane, pollingFrom: s.e.time()}
 		j.timer.Owner, q.jobs[s] = j, j
-	}
-	if lane >= j.lane {
-		return j
-	}
-	if j.lane != noLane {
-		q.lanes[j.lane].waiting.Remove(&j.place)
-	}
-	if j.lane, j.queuedAt = lane, time.Now(); !j.isRunning {
-		q.push(j)
 	}
 	return j
 }
 
-// push appends j to its lane, and starts a worker if the lane may have another. q.mu is held.
-func (q *accessQueue) push(j *accessJob) {
-	e, lane, l := j.s.e, j.lane, &q.lanes[j.lane]
-	l.waiting.Push(&j.place, j)
-	if l.workers < accessLanes[lane].workers && e.workers.start(func() { q.work(e, lane) }) {
-		l.workers++
+// schedule has s judged again, and makes its check at least as urgent as lane. q.mu is held.
+func (q *accessQueue) schedule(s *Session, lane accessLane) {
+	j := q.jobOf(s)
+	switch {
+	case j.isRunning:
+		j.again = min(j.again, lane)
+	// Each turn begins by judging the session, so a waiting job keeps its place. An urgent event may need no query, and must not wait for one.
+	case j.line == nil || lane < j.lane || lane == laneUrgent && j.line != &q.judging:
+		if j.lane == noLane {
+			j.check = check{cache: j.check.cache, hasHung: j.check.hasHung, isPoll: lane == lanePoll}
+		}
+		j.lane = min(j.lane, lane)
+		q.enter(&q.judging, j, j.lane)
 	}
 }
 
@@ -115,114 +113,108 @@ func (j *accessJob) fire(*Batch) {
 	q := &j.s.e.revocation.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.jobs[j.s] == j {
+	if q.jobs[j.s] == j && j.lane == noLane {
 		q.schedule(j.s, j.timerLane)
 	}
 }
 
-// work runs the jobs of a lane until it is empty.
-func (q *accessQueue) work(e *Engine, lane accessLane) {
-	l := &q.lanes[lane]
+// run takes the turn of j in a lane of l, and passes j on. No lock is held.
+func (q *accessQueue) run(l *accessLine, lane accessLane, j *accessJob) {
+	k := &j.check
+	left := j.s.reconcileInBackground(k)
+	isOutage := false
+	if l.source != nil {
+		isOutage = l.takeTurn(lane, k, left.questions)
+		left = j.s.reconcileInBackground(k)
+	}
+
+	var next *source
+	concurrent := 0
+	if len(left.questions) > 0 && k.rounds < maxCheckRounds {
+		next = sourceOf(left.questions[0].Source)
+		concurrent = next.pool.limits().Concurrent // before the lock, because it calls a plugin
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for !l.waiting.Empty() && e.ctx.Err() == nil && !e.closing.Load() {
-		j := l.waiting.First()
-		l.waiting.Remove(&j.place)
-		queuedAt, done := j.queuedAt, j.done
-		j.lane, j.isRunning, j.done = noLane, true, nil
-		q.mu.Unlock()
-		left := j.s.completeCheck(lane, queuedAt)
-		if done != nil {
-			close(done)
-		}
-		q.mu.Lock()
+	again := j.again
+	j.isRunning, j.again = false, noLane
+	l.lanes[lane].running--
+	if left.holds {
+		j.lane = min(j.lane, laneSoon)
+	}
+	if next == nil {
 		q.finish(j, left)
 	}
-	l.workers--
+	switch {
+	case again != noLane:
+		q.schedule(j.s, again)
+	case next != nil:
+		next.line.concurrent = concurrent
+		q.enter(&next.line, j, j.laneForQueries())
+	}
+	q.fill(j.s.e, l)
+	if isOutage {
+		q.skipUrgent(l)
+	}
 }
 
-// finish schedules the next run of j, or deletes it. q.mu is held.
+// laneForQueries returns the lane in which j waits for a source.
+func (j *accessJob) laneForQueries() accessLane {
+	if j.check.hasHung {
+		return laneHung
+	}
+	return j.lane
+}
+
+// finish ends the check of j, and sets the timer for the next one or deletes j. q.mu is held.
 func (q *accessQueue) finish(j *accessJob, left progress) {
 	e := j.s.e
+	for _, done := range j.awaited {
+		close(done)
+	}
+	now := e.time()
+	if j.lane == laneUrgent || j.check.hasLost {
+		j.pollingFrom = now
+	}
+	j.lane, j.awaited = noLane, nil
 	e.wheel.Stop(&j.timer)
-	switch j.isRunning = false; {
-	case j.lane != noLane:
-		q.push(j)
+	var delay time.Duration
+	switch {
 	case !left.isSettled():
-		if j.timerLane = laneRefresh; left.holds || left.resumes {
-			j.timerLane = laneRetry
+		j.timerLane = laneRefresh
+		if left.holds || left.resumes {
+			j.timerLane = laneSoon
 		}
 		j.backoff = backend.NextBackoff(j.backoff)
-		e.setTimer(&j.timer, e.time()+int64(j.backoff))
+		delay = j.backoff
 	case left.polls:
 		// A short gap in a table thus ends soon, and a right that is gone for good costs few queries.
-		age := time.Duration(e.time() - j.createdAt)
 		j.timerLane, j.backoff = lanePoll, 0
-		e.setTimer(&j.timer, e.time()+int64(min(max(age/4, time.Second), e.refreshInterval(), maxPollInterval)))
+		delay = min(max(time.Duration(now-j.pollingFrom)/8, time.Second), e.refreshInterval(), maxPollInterval)
 	default:
-		delete(q.jobs, j.s)
+		if len(j.awaitedNext) == 0 {
+			delete(q.jobs, j.s)
+		}
+		return
 	}
+	e.setTimer(&j.timer, now+int64(delay))
 }
 
-// maxCheckRounds bounds the rounds of queries in one run of a job, in case the rules change as fast as the answers arrive.
-const maxCheckRounds = 8
-
-// completeCheck reconciles s, and fetches the answers that it needs, until none is left or the sources have failed.
-func (s *Session) completeCheck(lane accessLane, queuedAt time.Time) (left progress) {
-	e := s.e
-	k := &check{since: e.time(), isPoll: lane == lanePoll, unreachable: map[*source]bool{}}
-	for range maxCheckRounds {
-		cache := s.answerCache() // first, so that no answer for one login can reach the cache of a later one
-		b := e.borrowBatch()
-		left = s.reconcile(b, k)
+// reconcileInBackground is reconcile for a job. It begins k again if the client has another login meanwhile, so that neither an answer
+// nor a failure for one login counts for a later one.
+func (s *Session) reconcileInBackground(k *check) progress {
+	for {
+		if cache := s.answerCache(); cache != k.cache {
+			*k = check{cache: cache}
+		}
+		if k.since == 0 {
+			k.since = s.e.time()
+		}
+		b := s.e.borrowBatch()
+		left := s.reconcile(b, k)
 		b.release()
-		switch {
-		case s.answerCache() != cache:
-			continue
-		case len(left.questions) == 0:
+		if s.answerCache() == k.cache {
 			return left
 		}
-		listed := map[*source]bool{} // one list answers all questions to its source
-		for _, q := range left.questions {
-			source := sourceOf(q.Source)
-			if k.unreachable[source] || listed[source] {
-				continue
-			}
-			listed[source] = q.Source.ListsRules()
-			// If the source has been found unreachable while the job waited, a fleet must not wait for one timeout after another.
-			shed := source.unreachableAt.Load() > queuedAt.UnixNano()
-			r := backend.Result{Err: ErrUnreachable}
-			if !shed {
-				r = source.await(q)
-			}
-			cache.Renew(q, r)
-			k.unreachable[source] = r.Err != nil
-			if pause := accessLanes[lane].pause; pause > 0 && !shed {
-				periodic.Sleep(e.ctx, pause)
-			}
-		}
-	}
-	return left
-}
-
-// await makes one attempt at q in the auth pool, and waits for the result.
-func (s *source) await(q *backend.Lookup) backend.Result {
-	e, done := s.pool.e, make(chan backend.Result, 1)
-	b := e.borrowBatch()
-	b.submit(q, func(b *Batch, r backend.Result) {
-		if r.Err != nil {
-			s.logFailure(b, q, r.Err)
-		}
-		if r.Err == backend.ErrTimedOut {
-			s.noteResult(r.Err)
-		}
-		done <- r
-	})
-	b.release()
-	select {
-	case r := <-done:
-		return r
-	case <-e.ctx.Done():
-		return backend.Result{Err: backend.ErrNotAttempted}
 	}
 }

@@ -67,10 +67,15 @@ func (e *Engine) scrutinyFor(why causes) scrutiny {
 
 // A check is a series of calls of reconcile, between which the accessQueue fetches answers.
 type check struct {
-	since       int64            // the instant at which it began
-	isPoll      bool             // suspended and wide subscriptions need answers from after that instant
-	isInline    bool             // the connection's own packet has caused it, and sends the messages and applies the deny action itself
-	unreachable map[*source]bool // the sources that have failed
+	since    int64 // the instant at which it began
+	isPoll   bool  // suspended and wide subscriptions need answers from after that instant
+	isInline bool  // the connection's own packet has caused it, and sends the messages and applies the deny action itself
+
+	cache       *backend.Cache   // of the login that it is for
+	unreachable map[*source]bool // the sources whose last answers apply
+	rounds      int              // how often it has got all answers that it lacked
+	hasHung     bool             // the last query for this login has timed out
+	hasLost     bool             // it has found a new denial
 }
 
 // progress is what a reconcile has left to do.
@@ -125,6 +130,7 @@ func (s *Session) reconcile(b *Batch, k *check) progress {
 		state := s.outdated.Load()
 		p := s.e.subjectOf(s).plan(causes(state)&allCauses, k)
 		change, isFinal := p.apply(b, state)
+		k.hasLost = k.hasLost || len(change.suspended) > 0
 		p.report(b, k, change)
 		// A subscription that has just been suspended may have matched more messages until then, so those need another round.
 		if isFinal && len(change.suspended) == 0 {

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,10 +27,14 @@ import (
 type source struct {
 	pool  *authPool
 	turns accessTurns
-	// unreachableAt is the Unix time in nanoseconds at which its server was last found unreachable, or 0 if it has answered since.
-	unreachableAt atomic.Int64
-	failures      loglimit.Limiter
-	unknowns      loglimit.Limiter
+	line  accessLine // of the checks that wait for it; guarded by accessQueue.mu
+
+	successes atomic.Uint64 // the number of calls that it has answered
+	// silentChecks counts the checks that have hung since then. A query that began before the last success does not count.
+	silentChecks atomic.Int32
+
+	failures loglimit.Limiter
+	unknowns loglimit.Limiter
 }
 
 // AddRuleSource adds s to the authorization chain and clears all cached decisions. The chain is ordered as described
@@ -40,14 +43,18 @@ type source struct {
 // Calling remove cancels the source's running calls. Clients that were waiting for it are checked against the rest of
 // the chain.
 func (e *Engine) AddRuleSource(name string, sequence int, s RuleSource) (remove func()) {
-	host := &source{pool: e.newAuthPool(name, s, overload.Access)}
-	return e.addSource(name, sequence, backend.NewRuleSource(host, name, s))
+	return e.addSource(name, sequence, backend.NewRuleSource(e.newSource(name, s), name, s))
 }
 
 // AddTopicSource is like AddRuleSource, but for a TopicSource.
 func (e *Engine) AddTopicSource(name string, sequence int, s TopicSource) (remove func()) {
-	host := &source{pool: e.newAuthPool(name, s, overload.Access)}
-	return e.addSource(name, sequence, backend.NewTopicSource(host, name, s))
+	return e.addSource(name, sequence, backend.NewTopicSource(e.newSource(name, s), name, s))
+}
+
+func (e *Engine) newSource(name string, server any) *source {
+	s := &source{pool: e.newAuthPool(name, server, overload.Access)}
+	s.line.source = s
+	return s
 }
 
 func (e *Engine) addSource(name string, sequence int, s *backend.Source) (remove func()) {
@@ -101,17 +108,23 @@ func (s *source) ValidUntil(at int64) int64 {
 // An attempt is one call of a lookup in the auth pool of its source.
 type attempt struct {
 	*backend.Lookup
+	isCheck  bool // see IsBackgroundCheck
 	timedOut bool // set before the fallback of the call runs
 }
 
 // call queries the source. It may block until ctx is done.
 func (a *attempt) call(ctx context.Context) backend.Result {
 	s, began := sourceOf(a.Source), time.Now()
+	if a.isCheck {
+		ctx = context.WithValue(ctx, backgroundCheckKey{}, true)
+	}
 	r := a.Call(ctx)
+	s.turns.failing.Store(r.Err != nil)
 	if r.Err == nil {
 		s.turns.callTime.Store(int64(time.Since(began)))
+		s.successes.Add(1)
+		s.silentChecks.Store(0)
 	}
-	s.noteResult(r.Err)
 	return r
 }
 
@@ -121,16 +134,6 @@ func (a *attempt) withoutReply() backend.Result {
 		return backend.Result{Err: backend.ErrTimedOut}
 	}
 	return backend.Result{Err: backend.ErrNotAttempted}
-}
-
-// noteResult records the state of the server after a call.
-func (s *source) noteResult(err error) {
-	s.turns.failing.Store(err != nil)
-	if err == nil {
-		s.unreachableAt.Store(0)
-	} else if errors.Is(err, ErrUnreachable) {
-		s.unreachableAt.Store(time.Now().UnixNano())
-	}
 }
 
 // recordResult keeps the result of an attempt for the packet that waits for it, and reports whether q has to be attempted again.
@@ -280,7 +283,7 @@ func (p *willsInProgress) add(id string, w *will) (done func()) {
 
 // runDetached performs q without suspending a connection. It stores the outcome in the cache, and then calls then.
 func (b *Batch) runDetached(q *backend.Lookup, cache *backend.Cache, then func(*Batch)) {
-	b.submit(q, func(b *Batch, r backend.Result) {
+	b.submit(&attempt{Lookup: q}, func(b *Batch, r backend.Result) {
 		if b.recordResult(cache, q, r) {
 			b.runDetached(q, cache, then)
 		} else {
@@ -289,9 +292,8 @@ func (b *Batch) runDetached(q *backend.Lookup, cache *backend.Cache, then func(*
 	})
 }
 
-// submit makes one attempt at q in the auth pool of its source, and then calls then.
-func (b *Batch) submit(q *backend.Lookup, then func(*Batch, backend.Result)) {
-	a := &attempt{Lookup: q}
+// submit makes the attempt a, and then calls then.
+func (b *Batch) submit(a *attempt, then func(*Batch, backend.Result)) {
 	fallback := func(b *Batch) Next { then(b, a.withoutReply()); return Stop }
 	if b.e.closing.Load() { // no new calls start during a shutdown
 		fallback(b)
@@ -301,7 +303,7 @@ func (b *Batch) submit(q *backend.Lookup, then func(*Batch, backend.Result)) {
 		r := a.call(ctx)
 		return func(b *Batch) Next { then(b, r); return Stop }
 	}
-	sourceOf(q.Source).pool.newCall(nil, work, fallback, a).submit(b)
+	sourceOf(a.Source).pool.newCall(nil, work, fallback, a).submit(b)
 }
 
 // WhenAuthorized is like Authorized, but waits for ACL sources. It calls then exactly once: before returning if no

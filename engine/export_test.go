@@ -43,8 +43,8 @@ func IsRefreshing(e *Engine) bool {
 	q := &e.revocation.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, l := range q.lanes {
-		if l.workers > 0 {
+	for _, j := range q.jobs {
+		if j.lane != noLane {
 			return true
 		}
 	}

@@ -163,7 +163,7 @@ func (e *Engine) install(b *Batch, x *sessionSeed, admit func() error) (*Session
 		e.indexSubs(s)
 	}
 	if s.subState.has(subsNeedCheck) { // the rules may have been corrected while it was on its way
-		s.scheduleCheck(laneCleared)
+		s.scheduleCheck(laneSoon)
 	}
 	for _, at := range [...]int64{firstExpiryCheck(x.Expiry, x.expireAt), x.willAt} {
 		if at != 0 {

@@ -354,6 +354,18 @@ var (
 		Cause:  "Within the last hour, a retained message was acknowledged while the plugin `retainer` was not loaded.",
 		Advice: "`lacewing ctl plugins load retainer`, or set the zone's `retain_available` to `false`",
 	})
+	AccessChecksBehind = declare("access_checks_behind", Definition{
+		Severity: Warning, Title: "The checks of subscriptions are behind",
+		Logged: true, Lifetime: 5 * time.Minute, Page: "plugins",
+		Cause:  "A backend answers more slowly than its answers expire, so withdrawn rights end late, and suspensions too.",
+		Advice: "Raise the plugin's pool size or `acl_cache_ttl`; see [When access changes](access-rules.md#when-access-changes)",
+	})
+	BacklogDenied = declare("backlog_denied", Definition{
+		Severity: Warning, Title: "Queued messages were dropped because the access rules deny them",
+		Logged: true, Lifetime: time.Hour, Page: "acl",
+		Cause:  "Within the last hour, denied messages of a client were dropped, because they blocked allowed ones or filled its queue.",
+		Advice: "If the denial is a mistake, correct the rule; see [When access changes](access-rules.md#when-access-changes)",
+	})
 	PublishUnmatched = declare("publish_unmatched", Definition{
 		Severity: Warning, Title: "Messages are dropped because no access rule allows them",
 		Logged: true, Lifetime: time.Hour, Page: "acl",

@@ -215,8 +215,13 @@ func (r *request) ask(ctx context.Context, values placeholder.Values) (engine.De
 
 // send returns the response to q. A status that says nothing about the client is an error.
 func (r *request) send(ctx context.Context, q *http.Request) (response, error) {
-	if err := r.breaker.allow(); err != nil {
-		return response{}, err
+	// The engine limits its checks itself. They are always sent, and their timeouts do not open the breaker, so that one client's
+	// timeout decides nothing for another.
+	isCheck := engine.IsBackgroundCheck(ctx)
+	if !isCheck {
+		if err := r.breaker.allow(); err != nil {
+			return response{}, err
+		}
 	}
 	a, err := r.service.send(ctx, q)
 	switch {
@@ -224,7 +229,7 @@ func (r *request) send(ctx context.Context, q *http.Request) (response, error) {
 		r.breaker.record(err)
 	case a.status != 0: // one client's 500 must not hold back the requests of the others
 		r.breaker.record(nil)
-	case !errors.Is(context.Cause(ctx), context.Canceled):
+	case !isCheck && !errors.Is(context.Cause(ctx), context.Canceled):
 		r.breaker.record(err)
 	}
 	if a.status != 0 && r.isExample {

@@ -22,6 +22,14 @@ func (l *List[T]) First() (v T) {
 	return v
 }
 
+// Last returns the last value, or the zero value if l is empty.
+func (l *List[T]) Last() (v T) {
+	if l.last != nil {
+		v = l.last.value
+	}
+	return v
+}
+
 // Push appends v, using n as its node. n must not be in a list.
 func (l *List[T]) Push(n *Node[T], v T) {
 	n.value = v

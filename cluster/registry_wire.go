@@ -88,7 +88,7 @@ func (h homeCalls) BeginMove(ctx context.Context, node string, m engine.MoveRequ
 func moveStateIn(a api.PeerMoveState) engine.MoveState {
 	s := engine.MoveState{
 		Found: a.Found, Rejected: a.Rejected, Moved: a.Moved, CleanStart: a.CleanStart, CreatedAt: a.CreatedAt, Expiry: uint32(a.Expiry), Seq: uint64(a.Seq),
-		Zone: a.Zone, ExpireIn: a.ExpireIn, Will: willIn(a.Will), WillIn: a.WillIn, Size: a.Size,
+		Zone: a.Zone, ExpireIn: a.ExpireIn, Will: willIn(a.Will), WillIn: a.WillIn, Size: a.Size, BlockedFor: a.BlockedFor,
 	}
 	s.Username, s.HasUsername = textIn(a.Username)
 	for _, x := range a.Subscriptions {
@@ -119,7 +119,7 @@ func MoveRequestIn(from string, b api.PeerMoveRequest) engine.MoveRequest {
 func MoveStateOut(s engine.MoveState) api.PeerMoveState {
 	a := api.PeerMoveState{
 		Found: s.Found, Rejected: s.Rejected, Moved: s.Moved, Username: textOut(s.Username, s.HasUsername), CleanStart: s.CleanStart, CreatedAt: s.CreatedAt,
-		Expiry: int64(s.Expiry), Seq: int64(s.Seq), Zone: s.Zone, ExpireIn: s.ExpireIn, Will: willOut(s.Will), WillIn: s.WillIn, Size: s.Size,
+		Expiry: int64(s.Expiry), Seq: int64(s.Seq), Zone: s.Zone, ExpireIn: s.ExpireIn, Will: willOut(s.Will), WillIn: s.WillIn, Size: s.Size, BlockedFor: s.BlockedFor,
 	}
 	for _, x := range s.Subscriptions {
 		a.Subscriptions = append(a.Subscriptions, api.PeerMoveSubscription{

@@ -72,6 +72,7 @@ func (e *Engine) tickAccessAlarms(now int64) {
 		"have the login verify the username, or grant the topic by client ID; mqtt.trust_usernames = on lets every client use any user's rights")
 	e.tickAlarm(now, &e.unmatched, alarm.PublishUnmatched, settings.ACLAllowLists, "message denied: no access rule allows it",
 		"allow the topic in the access rules; to keep denying it without this alert, end the rules with {deny, all}. or set mqtt.acl_nomatch to deny")
+	e.tickAlarm(now, &e.revocation.backlogDropped, alarm.BacklogDenied, true, "", "if that is a mistake, correct the rule")
 	e.tickAlarm(now, &e.revocation.checksBehind, alarm.AccessChecksBehind, true, "checks of subscriptions are behind",
 		"raise the plugin's pool size or acl_cache_ttl, or make the backend faster")
 }

@@ -26,7 +26,8 @@ type revocation struct {
 	demotionCheck callback[func(*ClientInfo) bool]
 	spellings     spellingIndex
 
-	checksBehind eventAlarm
+	storesBlockedAt              callback[func() bool] // see SetBlockedTimeCheck
+	checksBehind, backlogDropped eventAlarm
 
 	subscriptions, clients                  atomic.Int64 // see Revocations
 	suspensions, reactivations, disconnects loglimit.Limiter
@@ -197,9 +198,9 @@ func (c *Conn) recheckRefused(b *Batch, name string) {
 	}
 }
 
-// recheckArrived lets the deliveries of s continue if they have waited for the end of its move. s.mu is held.
+// recheckArrived has the kept messages of s examined again at the end of its move, which may have brought more pages. s.mu is held.
 func (s *Session) recheckArrived() {
-	if s.markOutdated(0); s.permissions.Load().IsWaiting() {
+	if s.changeStall(stallHarmless, stallNoticed) {
 		s.scheduleCheck(laneUrgent)
 	}
 }

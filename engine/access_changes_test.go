@@ -99,6 +99,7 @@ func TestTightenedRulesSuspendSubscriptions(t *testing.T) {
 						ann.say(hello)
 						synctest.Wait()
 						want[*packet.Connack](ann)
+						w.elapse(BacklogWait + time.Second)
 						ann.expect("dev/ann/cmd", "still allowed", 1)
 					}
 					w.wantSubscriptions("id", "news")
@@ -126,19 +127,22 @@ func TestTightenedRulesSuspendSubscriptions(t *testing.T) {
 
 // The client has not acknowledged the first message, so that one still counts against its Receive Maximum.
 func TestRevocationRespectsReceiveMaximum(t *testing.T) {
-	w := newWorld(t)
-	rules := w.changingRules()
-	ann := w.connect(packet.V5, "id", as("ann"), func(c *packet.Connect) { c.ReceiveMaximum = 1 })
-	ann.subscribe("secret", 1)
-	ann.subscribe("news", 1)
-	w.send("secret", "sent", 1)
-	w.send("secret", "queued", 1)
-	w.send("news", "queued", 1)
-	first := want[*packet.Publish](ann)
-	rules.tighten(ownTopics)
-	ann.silent()
-	ann.say(ack(packet.TypePuback, first.PacketID))
-	ann.expect("news", "queued", 1)
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		rules := w.changingRules()
+		ann := w.connect(packet.V5, "id", as("ann"), func(c *packet.Connect) { c.ReceiveMaximum = 1 })
+		ann.subscribe("secret", 1)
+		ann.subscribe("news", 1)
+		w.send("secret", "sent", 1)
+		w.send("secret", "queued", 1)
+		w.send("news", "queued", 1)
+		first := want[*packet.Publish](ann)
+		rules.tighten(ownTopics)
+		w.elapse(BacklogWait + time.Second)
+		ann.silent()
+		ann.say(ack(packet.TypePuback, first.PacketID))
+		w.elapse(time.Second)
+		ann.expect("news", "queued", 1)
+	})
 }
 
 type loginFunc func(*ConnectRequest) Decision

@@ -31,6 +31,9 @@ const (
 	queryInterval = 1050 * time.Microsecond
 	// turnLength is how long a job may begin further queries before it gives up its place.
 	turnLength = 100 * time.Millisecond
+	// minSilentChecks is the least number of clients whose queries must hang in a row before a source counts as failing for all. With a
+	// large pool, it is the size of the pool, which takes more than one round of checks.
+	minSilentChecks = 32
 	// A wait of acl_cache_ttl, within these bounds, means that the checks are behind.
 	minCheckDelay, maxCheckDelay = 10 * time.Second, time.Minute
 )
@@ -127,7 +130,7 @@ func (l *accessLine) takeTurn(lane accessLane, k *check, questions []*backend.Lo
 			k.giveUpOn(s)
 			// A quick failure needs no verdict on the source, because every client soon gets its own.
 			isNewEvidence := k.hasHung && lane != laneHung && s.successes.Load() == successes
-			return isNewEvidence && int(s.silentChecks.Add(1)) >= 2*checkPlaces(s.pool.limits().Concurrent)
+			return isNewEvidence && int(s.silentChecks.Add(1)) >= max(s.pool.limits().Concurrent, minSilentChecks)
 		}
 		if q.Source.ListsRules() { // one list answers all questions
 			break
@@ -150,8 +153,8 @@ func (l *accessLine) pace(lane accessLane) {
 	periodic.Sleep(e.ctx, wait)
 }
 
-// skipUrgent lets the last answers apply to the clients that still wait for a place in l, because two whole rounds of others have hung
-// without one answer. A fleet would otherwise wait for one timeout after another. q.mu is held.
+// skipUrgent lets the last answers apply to the clients that still wait for a place in l, because its source fails for all
+// clients. A fleet would otherwise wait for one timeout after another. q.mu is held.
 func (q *accessQueue) skipUrgent(l *accessLine) {
 	for waiting := &l.lanes[laneUrgent].waiting; !waiting.Empty(); {
 		j := waiting.First()

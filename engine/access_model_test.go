@@ -468,9 +468,9 @@ func (m *accessModel) publishAll(node int) {
 	}
 }
 
-// hasReceived reports whether c has got a message. Time passes only while its deliveries wait for the backend to confirm a denial.
+// hasReceived reports whether c has got a message. Time passes only while denied messages block its deliveries.
 func (m *accessModel) hasReceived(c *modelClient, payload string) bool {
-	if c.node >= 0 && engine.AwaitsConfirmation(m.cluster.nodes[c.node].e, c.id) {
+	if c.node >= 0 && engine.IsBlocked(m.cluster.nodes[c.node].e, c.id) {
 		m.expireAnswers()
 	}
 	c.work()

@@ -65,10 +65,22 @@ func (x *offlineScene) wantAtReturn(want string, login func(*packet.Connect)) {
 	x.t.Helper()
 	x.client.login(x.home, login)
 	x.nodes[x.home].send("marker")
-	x.until("the marker", func() bool { x.client.work(); return slices.Contains(x.client.got, "marker") })
+	x.awaitMarker(x.client, x.home)
 	if got := fmt.Sprint(x.client.got); got != want {
 		x.t.Errorf("got %s, want %s", got, want)
 	}
+}
+
+// awaitMarker waits until c has got the message "marker". Time passes only while denied messages block it.
+func (m *testCluster) awaitMarker(c *movingClient, node int) {
+	m.t.Helper()
+	m.until("the marker", func() bool {
+		if m.awaitRefreshes(); engine.IsBlocked(m.nodes[node].e, c.id) {
+			m.pass(time.Second)
+		}
+		c.work()
+		return slices.Contains(c.got, "marker")
+	})
 }
 
 var offlineEvents = map[string]func(*offlineScene){

@@ -148,6 +148,12 @@ func TestCheckOutlastsItsSubscription(t *testing.T) {
 		p := w.connect(packet.V5, "id")
 		p.say(&packet.Unsubscribe{PacketID: 1, Filters: []string{"a/#"}})
 		p.wantTopics(want...)
+		p.say(sub("a/news", 1))
+		w.send("a/news")
+		testkit.Eventually(t, "the wait", func() bool { return engine.IsBlocked(w.e, "id") })
+		w.pass(engine.BacklogWait + time.Second)
+		testkit.Eventually(t, "the end of the wait", func() bool { return !engine.IsRefreshing(w.e) })
+		p.wantTopics("a/news")
 		if engine.ChecksDeliveries(w.e, "id") {
 			t.Error("deliveries are still checked after the queue has drained")
 		}

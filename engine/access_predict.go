@@ -211,19 +211,16 @@ func (e *Engine) reachedSubscriptionQuota(clientID string) string {
 	return ""
 }
 
-// Resume predicts whether an offline session still has a message that it queues now, once the next login has checked the session.
-func (p *Predictor) Resume(name string) Prediction {
+// predictLogin yields the active subscriptions of an offline session, each with what the check at its next login would make of it.
+func (p *Predictor) predictLogin(yield func(*sub, Prediction) bool) {
 	s := p.x.s
 	s.subMu.Lock()
 	subs := s.activeSubs()
 	isExcused := map[*sub]bool{}
 	for _, u := range subs {
-		isExcused[u] = u.assigned && !s.isOutdated(byRules|byClearedCache)
+		isExcused[u] = u.assigned && !s.e.scrutinyFor(causes(s.outdated.Load())).endsExcuses
 	}
 	s.subMu.Unlock()
-
-	var allowed []grantedSub
-	isCovered := false
 	for _, u := range subs {
 		out := Prediction{Verdict: Allow}
 		if isExcused[u] {
@@ -231,6 +228,30 @@ func (p *Predictor) Resume(name string) Prediction {
 		} else if !p.x.isExempt(u) {
 			out = p.decideFilter(u.requests)
 		}
+		if !yield(u, out) {
+			return
+		}
+	}
+}
+
+// DeniedSubscriptions returns the names of the subscriptions that the last login of an offline client may no longer make. They still
+// queue messages.
+func (p *Predictor) DeniedSubscriptions() map[string]bool {
+	denied := map[string]bool{}
+	for u, out := range p.predictLogin {
+		if out.Verdict == Deny {
+			denied[u.name] = true
+		}
+	}
+	return denied
+}
+
+// Resume predicts whether an offline session delivers a message that it queues now, once the next login has checked the session.
+func (p *Predictor) Resume(name string) Prediction {
+	s := p.x.s
+	var allowed []grantedSub
+	isCovered := false
+	for u, out := range p.predictLogin {
 		if out.Verdict == Allow {
 			allowed = append(allowed, grantedSub{u, out.Parts})
 			isCovered = isCovered || topic.Match(u.bare(), name)

@@ -50,6 +50,7 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 		isWillAllowed = isWillAllowed && !isDeniedNow(will)
 		published := slices.DeleteFunc(x.listRecentTopics(), isDeniedNow) // the rules may have changed since
 		present := *x
+		working := x.listWorking()
 		x.policy.Entries = draft
 		add := func(loss AccessLoss, f finding) {
 			loss.Client = ClientName{s.clientID, x.info.Username, x.info.HasUsername}
@@ -69,18 +70,15 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 			}
 			add(loss, f)
 		}
-		s.subMu.Lock()
-		subs := s.activeSubs()
-		s.subMu.Unlock()
-		var allowed, active []grantedSub
-		for _, u := range subs {
+		var allowed []grantedSub
+		for _, granted := range working {
+			u := granted.sub
 			f := j.decideSub(u)
-			active = append(active, grantedSub{u, u.parts()})
 			if check(AccessLoss{Action: ActionSubscribe, Topic: u.name}, f); f.allowed {
 				allowed = append(allowed, grantedSub{u, f.parts})
 			}
 		}
-		for u, parts := range x.listNewlyWithheld(allowed, &present, active) {
+		for u, parts := range x.listNewlyWithheld(allowed, &present, working) {
 			loss := AccessLoss{Action: ActionSubscribe, Topic: u.name, Rule: parts[0].Rule}
 			for _, part := range parts {
 				loss.Withheld = append(loss.Withheld, part.Filter)
@@ -99,6 +97,29 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 		}
 	})
 	return sessions, ctx.Err()
+}
+
+// listWorking returns the subscriptions that a change of the rules can take from the client. An offline client has already lost what its next
+// login would suspend.
+func (x *subject) listWorking() (working []grantedSub) {
+	if x.conn != nil {
+		x.s.subMu.Lock()
+		defer x.s.subMu.Unlock()
+		for _, u := range x.s.activeSubs() {
+			working = append(working, grantedSub{u, u.parts()})
+		}
+		return working
+	}
+	// The draft is judged with the facts that are known, so the present rules must be too.
+	for u, out := range (&Predictor{x: x}).predictLogin {
+		switch out.Verdict {
+		case Allow:
+			working = append(working, grantedSub{u, out.Parts})
+		case Ignore:
+			working = append(working, grantedSub{u, u.parts()})
+		}
+	}
+	return working
 }
 
 // listNewlyWithheld yields the allowed subscriptions of which x would lose topics that present gets through its active ones.

@@ -13,9 +13,10 @@ import (
 // A job first passes the line for judging, which queries no source and is therefore never slow. If it lacks answers, it then takes
 // turns in the line of their source (access_line.go). It ends when nothing is missing, or waits for a timer and begins again.
 type accessQueue struct {
-	mu      sync.Mutex // guards the jobs and all lines; only wheel.mu is taken under it
-	jobs    map[*Session]*accessJob
-	judging accessLine
+	mu       sync.Mutex // guards the jobs and all lines; only wheel.mu is taken under it
+	jobs     map[*Session]*accessJob
+	judging  accessLine
+	scanning accessLine // for progress.scans, which reads from disk
 }
 
 // An accessLane is the urgency of a job. A lower value is more urgent.
@@ -126,13 +127,19 @@ func (q *accessQueue) run(l *accessLine, lane accessLane, j *accessJob) {
 	if l.source != nil {
 		isOutage = l.takeTurn(lane, k, left.questions)
 		left = j.s.reconcileInBackground(k)
+	} else if l == &q.scanning && left.scans {
+		j.s.searchPages()
+		k.hasScanned = true
+		left = j.s.reconcileInBackground(k)
 	}
 
-	var next *source
+	var next *accessLine
 	concurrent := 0
 	if len(left.questions) > 0 && k.rounds < maxCheckRounds {
-		next = sourceOf(left.questions[0].Source)
-		concurrent = next.pool.limits().Concurrent // before the lock, because it calls a plugin
+		s := sourceOf(left.questions[0].Source)
+		next, concurrent = &s.line, s.pool.limits().Concurrent // before the lock, because it calls a plugin
+	} else if left.scans && !k.hasScanned {
+		next = &q.scanning
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -149,8 +156,8 @@ func (q *accessQueue) run(l *accessLine, lane accessLane, j *accessJob) {
 	case again != noLane:
 		q.schedule(j.s, again)
 	case next != nil:
-		next.line.concurrent = concurrent
-		q.enter(&next.line, j, j.laneForQueries())
+		next.concurrent = concurrent
+		q.enter(next, j, j.laneForQueries())
 	}
 	q.fill(j.s.e, l)
 	if isOutage {
@@ -173,7 +180,7 @@ func (q *accessQueue) finish(j *accessJob, left progress) {
 		close(done)
 	}
 	now := e.time()
-	if j.lane == laneUrgent || j.check.hasLost {
+	if j.lane == laneUrgent || j.check.hasNews {
 		j.pollingFrom = now
 	}
 	j.lane, j.awaited = noLane, nil
@@ -197,7 +204,11 @@ func (q *accessQueue) finish(j *accessJob, left progress) {
 		}
 		return
 	}
-	e.setTimer(&j.timer, now+int64(delay))
+	at := now + int64(delay)
+	if left.dueAt > j.check.since && left.dueAt <= at { // the first check after the wait need not queue behind the polls
+		at, j.timerLane = left.dueAt, laneSoon
+	}
+	e.setTimer(&j.timer, at)
 }
 
 // reconcileInBackground is reconcile for a job. It begins k again if the client has another login meanwhile, so that neither an answer

@@ -75,16 +75,19 @@ type check struct {
 	unreachable map[*source]bool // the sources whose last answers apply
 	rounds      int              // how often it has got all answers that it lacked
 	hasHung     bool             // the last query for this login has timed out
-	hasLost     bool             // it has found a new denial
+	hasNews     bool             // it has found a new denial, or a wait has begun
+	hasScanned  bool             // see progress.scans
 }
 
 // progress is what a reconcile has left to do.
 type progress struct {
 	questions []*backend.Lookup
-	holds     bool // deliveries wait
-	resumes   bool // one of the questions may end a suspension
-	retries   bool // a source has failed, or the node cannot judge yet
-	polls     bool // only a source can say when a suspension ends, or when a wide filter gains a part
+	holds     bool  // deliveries wait
+	resumes   bool  // one of the questions may end a suspension
+	retries   bool  // a source has failed, or the node cannot judge yet
+	polls     bool  // no event will say when a suspension ends, when a wide filter gains a part, or when a stall ends
+	scans     bool  // the pages behind kept messages have to be searched
+	dueAt     int64 // the instant from which kept messages may be dropped, or 0
 }
 
 func (p *progress) isSettled() bool { return len(p.questions) == 0 && !p.holds && !p.retries }
@@ -102,9 +105,10 @@ type subReview struct {
 	*sub
 	from, to            standing
 	assigned, isAllowed bool // as in sub
-	isUnconfirmed       bool // see plan.reviewDenial
 	toParts             Parts
 }
+
+func (u subReview) isChanged() bool { return u.to != u.from || u.toParts != u.parts() }
 
 // isQueuingOffline reports whether the review of an offline session lets u queue messages.
 func (u subReview) isQueuingOffline() bool { return u.isAllowed || u.to == subProvisional }
@@ -116,8 +120,10 @@ type plan struct {
 	why       causes
 	subs      []subReview
 	refreshAt int64
-	confirmAt int64           // see Session.confirmationTime; 0 for an offline session
-	revoked   map[string]bool // the topics of the undelivered messages to drop; nil if none had to be examined
+	spared    map[string]bool // see Permissions.Spared
+	// confirmedFor is Session.blockedAt if the wait is over, and all denials have been obtained since then. Otherwise it is 0.
+	confirmedFor int64
+	hasActive    bool // a subscription is not suspended
 	// mayHaveUngranted means that the session may have undelivered messages that no active subscription matches.
 	mayHaveUngranted bool
 }
@@ -130,12 +136,16 @@ func (s *Session) reconcile(b *Batch, k *check) progress {
 		state := s.outdated.Load()
 		p := s.e.subjectOf(s).plan(causes(state)&allCauses, k)
 		change, isFinal := p.apply(b, state)
-		k.hasLost = k.hasLost || len(change.suspended) > 0
 		p.report(b, k, change)
-		// A subscription that has just been suspended may have matched more messages until then, so those need another round.
-		if isFinal && len(change.suspended) == 0 {
-			return p.progress
+		if !isFinal {
+			continue
 		}
+		wasBlocked := s.blockedAt() != 0
+		if p.conn != nil && (change.hasLost || wasBlocked || s.stall() != notStalled) {
+			p.reviewBacklog(b)
+		}
+		k.hasNews = k.hasNews || change.hasLost || !wasBlocked && p.dueAt != 0
+		return p.progress
 	}
 }
 
@@ -150,20 +160,28 @@ func (x *subject) plan(why causes, k *check) *plan {
 		p.subs = append(p.subs, subReview{sub: u, from: u.standing(), to: u.standing(), toParts: u.parts(), assigned: u.assigned, isAllowed: u.wasAllowed})
 	}
 	p.mayHaveUngranted = s.mayHaveUngranted()
-	if x.conn != nil {
-		p.beginConfirmation()
-	}
 	s.subMu.Unlock()
 
+	// A denial needs an answer from after the wait to drop messages, and one from after the start of a poll to be of any use to that.
+	var deniedSince int64
+	if at := s.blockedAt(); at != 0 && x.conn != nil && k.since >= at+int64(BacklogWait) && !s.e.lacksRules() {
+		p.confirmedFor, deniedSince = at, at+int64(BacklogWait)
+	}
+	if k.isPoll && x.scrutiny.polls {
+		deniedSince = k.since
+	}
 	for i := range p.subs {
 		u := &p.subs[i]
 		p.newerThan = 0
-		if k.isPoll && (u.from == subSuspended || u.isWide()) {
-			p.newerThan = k.since
-		} else if u.from == subSuspended {
-			p.newerThan = p.oldestConfirmingAnswer()
+		mayKeepMessages := u.from == subSuspended || u.isWide()
+		if mayKeepMessages {
+			p.newerThan = deniedSince
 		}
-		switch f := p.decideSub(u.sub); {
+		f := p.decideSub(u.sub)
+		if mayKeepMessages {
+			p.needConfirmed(f)
+		}
+		switch {
 		case u.from == subSuspended:
 			p.reviewSuspended(u, f)
 		case x.conn == nil: // only the next login has all facts, so an offline session loses nothing
@@ -174,12 +192,20 @@ func (x *subject) plan(why causes, k *check) *plan {
 		default:
 			p.reviewActive(u, f)
 		}
+		p.hasActive = p.hasActive || u.to != subSuspended
 	}
-	p.newerThan = 0
 	if x.conn != nil && p.mayHaveUngranted {
-		p.reviewUngranted()
+		p.reviewEnded(deniedSince)
+		p.spareAllowedTopics()
 	}
 	return p
+}
+
+// needConfirmed keeps the plan from dropping messages unless f rests on new answers. A source that fails confirms nothing.
+func (p *plan) needConfirmed(f finding) {
+	if !f.isFinal() || f.failed {
+		p.confirmedFor = 0
+	}
 }
 
 // mayWidenOffline reports whether an offline session may queue more of a wide filter because of f. A session that was restored lacks the
@@ -207,7 +233,6 @@ func (p *plan) reviewSuspended(u *subReview, f finding) {
 	default:
 		// No delivery will ever start a refresh for it, so a source that may allow it is polled.
 		p.follow(f)
-		p.reviewDenial(u, f)
 		p.resumes = p.resumes || !isOffline && f.question != nil
 		p.polls = p.polls || f.usesSource && p.scrutiny.polls
 	}
@@ -222,7 +247,7 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 	wasAllowed := u.isAllowed && !demands.isNewLogin
 	isExcused := u.assigned && !wasAllowed && !demands.endsExcuses
 
-	// Losing a part of the filter drops messages too, so it counts as a denial until it is certain.
+	// Losing a part of the filter costs new messages too, so it counts as a denial until it is certain.
 	losesPart := u.toParts.Union(f.parts) != f.parts
 	if losesPart && (isExcused || !f.isFinal() || e.lacksRules()) {
 		f.allowed = false
@@ -253,10 +278,11 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 			u.toParts = f.parts
 		}
 	case e.lacksRules():
-		// The chain may deny everything as a precaution, which is no reason to drop messages.
+		// The chain may deny everything as a precaution, which is no reason to suspend anything.
 		p.holds, p.retries = p.holds || demands.isNewLogin || u.matchesCopies(), true
 	case f.isFinal():
 		u.to, u.isAllowed = subSuspended, false
+		p.polls = p.polls || f.usesSource && demands.polls
 	case mayAsk:
 		// An outdated answer suspends nothing while its source can replace it, and a missing one never does. Deliveries stop
 		// only if the denial is new, and not merely because the source has not been asked yet.
@@ -264,53 +290,49 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 	}
 }
 
-// reviewUngranted finds the undelivered messages that the client has only through a suspended subscription, and whose own topic is not
-// allowed either. They must go, because a FIFO queue cannot keep them without blocking the others.
-func (p *plan) reviewUngranted() {
-	s := p.s
-	if p.scrutiny.provesLogin && !p.who.Exempt {
-		// Permissions.CoveringOlder judges the messages of ended subscriptions by the listed rules, which must be those of this login.
-		p.found = finding{}
-		p.policy.List(p.who, p.judge)
-		p.follow(p.found)
-		p.holds = p.holds || p.found.question != nil || p.found.missing
+// reviewEnded renews the listed rules, by which Permissions.CoveringOlder judges the messages of subscriptions that have ended. They must
+// be those of this login, and newer than deniedSince if they deny something.
+func (p *plan) reviewEnded(deniedSince int64) {
+	isStalled := p.s.stall() != notStalled || p.s.blockedAt() != 0
+	if !p.mayHideTopics() || !p.scrutiny.provesLogin && !isStalled {
+		return
 	}
+	p.found, p.newerThan = finding{}, deniedSince
+	p.policy.List(p.who, p.judge)
+	p.follow(p.found)
+	p.needConfirmed(p.found)
+	p.holds = p.holds || p.scrutiny.provesLogin && (p.found.question != nil || p.found.missing)
+}
+
+// spareAllowedTopics finds the messages in memory that the client has only through a suspended subscription, but whose own topic is
+// allowed. All others of that subscription are kept, so no delivery has to wait for this.
+func (p *plan) spareAllowedTopics() {
 	var suspended, active []*sub
 	for _, u := range p.subs {
-		switch {
-		case u.to != subSuspended:
-			active = append(active, u.sub)
-		case u.from != subSuspended:
-			p.holds = true // until the next round
-			return
-		default:
+		if u.to == subSuspended {
 			suspended = append(suspended, u.sub)
+		} else {
+			active = append(active, u.sub)
 		}
 	}
-	if len(suspended) == 0 || s.e.lacksRules() {
+	if len(suspended) == 0 || p.s.e.lacksRules() {
 		return
 	}
-	gone, kept, replayed := screenOf(suspended), screenOf(active), replayedBy(suspended)
-	if p.awaitsConfirmation(kept) {
-		p.holds = true
-		return
-	}
-	if s.moving.Load() != nil {
-		// More messages may arrive from the old home. Unless the permissions can judge each, deliveries wait for recordEdit.endArrival.
-		isJudgedLater := p.mayHideTopics() && len(replayed.filters) == 0 && p.policy.List(p.who, p.answers).IsComplete()
-		p.holds = p.holds || !isJudgedLater
-	}
-	p.revoked = map[string]bool{}
-	for _, name := range s.contentNames() {
-		if topic.HasWildcard(name) || !gone.covers(name) || kept.covers(name) {
+	gone, granted, replayed := screenOf(suspended), grantedScreen(active), replayedBy(suspended)
+	p.newerThan, p.spared = 0, map[string]bool{}
+	for _, name := range p.s.contentNames() {
+		if topic.HasWildcard(name) || !gone.covers(name) || granted.covers(name) || replayed.covers(name) {
 			continue
 		}
-		switch f := p.decideTopic(name); {
-		case replayed.covers(name), !f.allowed && f.isFinal():
-			p.revoked[name] = true
-		case !f.isFinal():
-			p.follow(f)
-			p.holds = true
+		f := p.decideTopic(name)
+		if !f.allowed && f.isKnown() { // a backlog can have many topics, so only its filter is asked about again
+			continue
+		}
+		p.follow(f)
+		p.needConfirmed(f)
+		p.resumes = p.resumes || f.question != nil
+		if f.allowed && f.isFinal() {
+			p.spared[name], p.refreshAt = true, earliest(p.refreshAt, f.refreshAt)
 		}
 	}
 }
@@ -319,24 +341,20 @@ func (p *plan) reviewUngranted() {
 type change struct {
 	suspended   []*sub
 	reactivated int
-	dropped     int
-	wakes       bool // deliveries that were blocked can continue
+	hasLost     bool // a subscription has been suspended, or has lost a part
+	wakes       bool // deliveries that were blocked may be able to continue
 }
 
 // apply carries out p, unless the session has changed since it had the given state. isFinal is false if it has to be judged again.
 func (p *plan) apply(b *Batch, state uint32) (c change, isFinal bool) {
 	s := p.s
-	isCurrent := func() bool { return s.outdated.Load() == state && s.conn.Load() == p.conn }
-	if p.revoked != nil && isCurrent() {
-		c.dropped = s.removeMessages(b, true, func(name string) bool { return p.revoked[name] })
-	}
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	if s.subState.has(subsClosed) || s.isStub() { // it has ended, or its new home judges it
-		p.progress = progress{}
+		p.progress, p.conn = progress{}, nil
 		return c, true
 	}
-	if !isCurrent() {
+	if s.outdated.Load() != state || s.conn.Load() != p.conn {
 		return c, false
 	}
 	// A SUBSCRIBE or an UNSUBSCRIBE may have replaced a subscription meanwhile, and has then made its own decision.
@@ -345,10 +363,10 @@ func (p *plan) apply(b *Batch, state uint32) (c change, isFinal bool) {
 	if p.conn == nil {
 		p.applyOffline(b)
 	} else {
-		wasWaiting := s.permissions.Load().IsWaiting()
+		wasBlocked := s.permissions.Load().IsWaiting() || s.stall() != notStalled
 		p.applyConnected(b, &c)
-		c.wakes = wasWaiting && !p.holds || c.reactivated+c.dropped > 0
-		remaining = p.remainingCauses(c)
+		c.wakes = wasBlocked && !p.holds || c.reactivated > 0
+		remaining = p.remainingCauses()
 	}
 	return c, s.outdated.CompareAndSwap(state, (state+outdatedStep)&^uint32(allCauses)|uint32(remaining))
 }
@@ -357,6 +375,15 @@ func (p *plan) apply(b *Batch, state uint32) (c change, isFinal bool) {
 func (p *plan) applyConnected(b *Batch, c *change) {
 	s := p.s
 	var allowed []*sub
+	// A provisional subscription has been suspended before, and has then begun the wait again if that was justified.
+	c.hasLost = slices.ContainsFunc(p.subs, func(u subReview) bool {
+		return u.from == subActive && u.to == subSuspended || u.toParts.Union(u.parts()) != u.toParts
+	})
+	if c.hasLost {
+		s.restartWait(b)
+	} else if slices.ContainsFunc(p.subs, subReview.isChanged) { // the pages may have allowed messages now
+		s.changeStall(stallHarmless, stallNoticed)
+	}
 	for _, u := range p.subs {
 		s.setParts(b, u.sub, u.toParts)
 		u.wasAllowed = u.isAllowed
@@ -371,7 +398,6 @@ func (p *plan) applyConnected(b *Batch, c *change) {
 	}
 	// The order ensures that the router never matches a subscription whose grant the permissions lack.
 	s.suspend(b, c.suspended)
-	p.holds = p.holds || len(c.suspended) > 0 && s.mayHaveUngranted()
 	for _, q := range p.grantJudged(allowed) {
 		p.found = finding{}
 		p.Answer(q.Entry, q.Client, q.Request)
@@ -381,17 +407,16 @@ func (p *plan) applyConnected(b *Batch, c *change) {
 	for _, u := range allowed {
 		s.setStanding(b, u, subActive)
 	}
-	p.updateConfirmation(len(c.suspended) > 0)
-	if p.isSettled() && len(c.suspended) == 0 {
+	if p.isSettled() {
 		// A verdict that this check did not need would never be renewed. One that a SUBSCRIBE has just added is asked for again.
 		p.answers.Trim(func(filter string) bool { return p.used[filter] })
 	}
 }
 
 // remainingCauses returns the causes that later calls of reconcile still have to consider.
-func (p *plan) remainingCauses(c change) causes {
+func (p *plan) remainingCauses() causes {
 	switch {
-	case p.holds || len(c.suspended) > 0 || p.s.e.lacksRules():
+	case p.holds || p.s.e.lacksRules():
 		return p.why
 	case p.isSettled():
 		return 0
@@ -404,10 +429,14 @@ func (p *plan) remainingCauses(c change) causes {
 // in the rules that is corrected before the client returns costs it nothing. Session.subMu is held.
 func (p *plan) applyOffline(b *Batch) {
 	s, old := p.s, p.s.permissions.Load()
-	revives := slices.ContainsFunc(p.subs, func(u subReview) bool { return u.to != u.from || u.toParts != u.parts() })
+	revives := slices.ContainsFunc(p.subs, subReview.isChanged)
 	losesGrant := slices.ContainsFunc(p.subs, func(u subReview) bool { return u.to == subProvisional && !u.isAllowed })
 	if !revives && (old.Listing() == nil || losesGrant) {
 		return
+	}
+	// A session without its login may only seem to be allowed. A device that keeps changing nodes must not wait again each time.
+	if revives && (p.isComplete || p.scrutiny.hasNewRules) {
+		s.restartWait(b)
 	}
 	p.widenOffline() // first, so that the router never matches what the permissions lack
 	for _, u := range p.subs {

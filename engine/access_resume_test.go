@@ -3,7 +3,6 @@ package engine_test
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -65,7 +64,7 @@ func (x *resumeScene) send(topics ...string) {
 func (x *resumeScene) want(want string) {
 	x.t.Helper()
 	x.send("marker")
-	x.until("the marker", func() bool { x.phone.work(); return slices.Contains(x.phone.got, "marker") })
+	x.awaitMarker(x.phone, x.home)
 	x.quiesce()
 	if got := fmt.Sprint(x.phone.got[:len(x.phone.got)-1]); got != want {
 		x.t.Errorf("got %s, want %s", got, want)
@@ -251,13 +250,15 @@ func TestBackendHasToConfirmADenialBeforeAQueueIsDropped(t *testing.T) {
 			backend.Store(filled)
 			x.elapse(3 * time.Second)
 		}},
-		"wrong around an outage": {want: "[news flat/7/door]", meanwhile: func(x *resumeScene, backend *changingBackend) {
+		"confirmed after an outage": {want: "[flat/7/door]", meanwhile: func(x *resumeScene, backend *changingBackend) {
 			backend.down.Store(true)
 			x.elapse(time.Minute)
+			if x.phone.work(); len(x.phone.got) > 0 {
+				x.t.Errorf("got %q while the backend fails", x.phone.got)
+			}
 			backend.down.Store(false)
-			x.elapse(5 * time.Second)
-			backend.Store(filled)
 			x.elapse(3 * time.Second)
+			backend.Store(filled)
 		}},
 		"corrected after a crash": {want: "[news flat/7/door]", meanwhile: func(x *resumeScene, backend *changingBackend) {
 			x.quiesce()

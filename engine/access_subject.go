@@ -18,7 +18,7 @@ type sessionAccess struct {
 	withheld atomic.Int64  // messages whose topics the rules have hidden
 	denied   atomic.Int64  // undelivered messages that the rules have taken from the client
 
-	confirmAt    atomic.Int64           // see Session.confirmationTime
+	backlogState
 	lastWithheld atomic.Pointer[string] // the clipped topic of the last withheld message
 }
 

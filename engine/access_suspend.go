@@ -127,7 +127,6 @@ func (p *plan) report(b *Batch, k *check, c change) {
 		}
 	}
 	log(&v.suspensions, slog.LevelWarn, "subscriptions suspended: the access rules deny them", "subscriptions", len(c.suspended))
-	log(&v.removals, slog.LevelWarn, "queued messages of suspended subscriptions dropped", "messages", c.dropped)
 	log(&v.reactivations, slog.LevelInfo, "suspended subscriptions are allowed again", "subscriptions", c.reactivated)
 	switch {
 	case p.conn == nil || k.isInline:

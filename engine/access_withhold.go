@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
-	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
@@ -17,10 +16,9 @@ const dropWithheld = "withheld"
 // hides reports whether the rules are known to hide a topic from the client of s.
 func (s *Session) hides(name string) bool { return s.permissions.Load().Hides(name) }
 
-// isHiddenSharedDelivery reports whether p is a delivery of a share group that s may not receive, and that may pass to another member.
+// isHiddenSharedDelivery reports whether p is a delivery of a share group that would be withheld from s, and that may pass to another member.
 func (s *Session) isHiddenSharedDelivery(p *slot) bool {
-	begun := p.QoS == 2 && p.Flags&queue.Sent != 0 // [MQTT-4.8.2-5]
-	return p.Group != nil && p.QoS > 0 && !begun && s.hides(p.Msg.Topic)
+	return mayChangeMember(p) && s.permissions.Load().Judge(p.Msg.Topic) == permission.Withhold
 }
 
 // withhold counts a message that the permissions of s hide, and schedules the log line for the client's first one.

@@ -147,7 +147,7 @@ func (p *Snapshot) copySession(s *Session) {
 		x.ExpireAt = int64(x.Expiry) * int64(time.Second)
 	}
 	if len(q.pages) > 0 {
-		q.allowed = s.currentFilters()
+		q.allowed = s.pageScreen()
 	}
 	p.queues = append(p.queues, ownerCopy{s: s, session: &x.StoredSession, queueCopy: q})
 }

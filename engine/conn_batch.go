@@ -32,25 +32,26 @@ type Batch struct {
 	lane        *lane
 	peerLoad    *peerLoad // of the link whose broadcasts this round delivers, or nil
 
-	counts   [NumMetrics]int64 // counted in this round
-	swept    uint32            // value of Engine.sweeps at the last sweep
-	now      int64             // instant at which the round began; 0 between rounds
-	at       time.Time         // now as a wall time
-	skew     int64             // the difference between at and now
-	touched  []*Conn           // connections with output that this Batch will write
-	urgent   []*Conn           // touched connections with enough output to be written early
-	feeds    fifo[*Session]    // sessions that are ready for more retained messages
-	ready    []*sub            // members of share groups that have room again
-	members  []*sub            // members of share groups that have joined, left, connected or disconnected
-	unfit    []unfitDelivery   // deliveries of share groups that their members cannot take
-	withheld []firstWithheld
-	answers  backend.PacketAnswers // of the decision that Conn.allowed is making
-	vec      [][]byte              // scratch: argument of Transport.Write
-	receipt  receipt               // publisher of the next injected message, if it has a receipt
-	willOf   int64                 // the number of the connection whose will is being injected, or 0
-	wanted   Position              // highest store position that anything in this round waits for
-	pressing bool                  // more than an unhurried PUBACK waits for the current input; see durable_sharing.go
-	sharing  sharedCommit
+	counts          [NumMetrics]int64 // counted in this round
+	swept           uint32            // value of Engine.sweeps at the last sweep
+	now             int64             // instant at which the round began; 0 between rounds
+	at              time.Time         // now as a wall time
+	skew            int64             // the difference between at and now
+	touched         []*Conn           // connections with output that this Batch will write
+	urgent          []*Conn           // touched connections with enough output to be written early
+	feeds           fifo[*Session]    // sessions that are ready for more retained messages
+	ready           []*sub            // members of share groups that have room again
+	members         []*sub            // members of share groups that have joined, left, connected or disconnected
+	unfit           []unfitDelivery   // deliveries of share groups that their members cannot take
+	withheld        []firstWithheld
+	droppedBacklogs []droppedBacklog
+	answers         backend.PacketAnswers // of the decision that Conn.allowed is making
+	vec             [][]byte              // scratch: argument of Transport.Write
+	receipt         receipt               // publisher of the next injected message, if it has a receipt
+	willOf          int64                 // the number of the connection whose will is being injected, or 0
+	wanted          Position              // highest store position that anything in this round waits for
+	pressing        bool                  // more than an unhurried PUBACK waits for the current input; see durable_sharing.go
+	sharing         sharedCommit
 
 	topics      *topicCache    // match results by topic; nil until first used
 	cacheMisses int            // misses of that cache during the current read
@@ -350,6 +351,9 @@ func (b *Batch) fireHooks() {
 	}
 	if len(b.withheld) > 0 {
 		b.logWithheld()
+	}
+	if len(b.droppedBacklogs) > 0 {
+		b.reportDroppedBacklogs()
 	}
 	for i := 0; i < len(b.events); i++ { // hooks may append events
 		ev := b.events[i]

@@ -165,6 +165,7 @@ func (s *Session) record(d *persistedState) *StoredSession {
 	}
 	r, clock := new(s.identity(d)), &s.e.timeline
 	r.Connected, r.Begun, r.ExpireAt, r.WillAt = s.conn.Load() != nil, d.mayHaveBegun(), clock.Wall(s.expireAt), clock.Wall(s.willAt)
+	r.BlockedAt = clock.Wall(s.storedBlockedAt())
 	if mv := s.moving.Load(); mv != nil {
 		r.Arrival, r.Departure = mv.records()
 	}

@@ -161,6 +161,9 @@ type StoredSession struct {
 	Will        *StoredWill
 	WillAt      int64 // when Will is due; 0 while a client is connected
 
+	// BlockedAt is when denied messages began to block an allowed one, or 0. If a Store loses this field, that wait begins again.
+	BlockedAt int64
+
 	Fence Fence // fence of the last claim to the client ID; zero if there was none
 
 	Arrival   *StoredArrival   // set while the session is moving here from another node

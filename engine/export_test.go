@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -76,13 +75,8 @@ func (f *Fleet) Connect(id string, list ...packet.Packet) (feed func([]byte)) {
 	}
 }
 
-// AwaitsConfirmation reports whether a source still has to confirm a denial for a connected client.
-func AwaitsConfirmation(e *Engine, clientID string) bool {
-	c := e.connOf(clientID)
-	if c == nil || c.session.confirmationTime() == 0 {
-		return false
-	}
-	c.session.subMu.Lock()
-	defer c.session.subMu.Unlock()
-	return slices.ContainsFunc(c.session.subs.all(), (*sub).isSuspended)
+// IsBlocked reports whether denied messages block allowed ones of a client.
+func IsBlocked(e *Engine, clientID string) bool {
+	s := e.sessionOf(clientID)
+	return s != nil && s.blockedAt() != 0
 }

@@ -106,6 +106,7 @@ type MoveState struct {
 	ExpireIn                int64       // nanoseconds until the offline session expires; if 0, Expiry applies
 	Will                    *StoredWill // a will whose delay has not elapsed, or nil
 	WillIn                  int64       // nanoseconds until the will is due
+	BlockedFor              int64       // nanoseconds since StoredSession.BlockedAt, or 0
 	Subscriptions           []StoredSubscription
 	Releases                []StoredRelease
 	Size                    int64 // the bytes that the new home must have room for, unless the client is connecting; 0 if unknown

@@ -70,7 +70,7 @@ func (s *Session) describe() SessionInfo {
 	c := st.conn
 	info.Delivered = st.deliveredEarlier
 	info.Connected = c != nil
-	info.AwaitsAccess = c != nil && s.permissions.Load().IsWaiting()
+	info.AwaitsAccess = c != nil && (s.permissions.Load().IsWaiting() || s.stall() != notStalled)
 	if c != nil {
 		c.mu.Lock()
 		info.Delivered += c.sent.delivered
@@ -78,6 +78,9 @@ func (s *Session) describe() SessionInfo {
 	}
 	info.Expiry, info.Persistent = reportedExpiry(st.expiry), st.expiry > 0
 	info.Inflight, info.QueueLen, info.QueueDropped, info.Enqueued = st.inflight, st.queued, st.dropped, st.enqueued
+	if access := s.access.Load(); access != nil {
+		info.QueueDropped += access.denied.Load()
+	}
 	info.AwaitingRel, info.AwaitingComp, info.AwaitingAck = st.releases, st.awaitingComp, st.inflight-st.awaitingComp
 	if z.HideFigures {
 		info.Subscriptions, info.Inflight, info.QueueLen, info.AwaitingRel, info.AwaitingComp, info.AwaitingAck = 0, 0, 0, 0, 0, 0

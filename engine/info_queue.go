@@ -28,7 +28,7 @@ func (e *Engine) Waiting(id string, limit, payload int) (first []Waiting, total 
 		total, _ = v.queueSize()
 		q = v.copyQueued(0, limit)
 	})
-	q.allowed = s.currentFilters()
+	q.allowed = s.pageScreen()
 	s.subMu.Unlock()
 	defer unrefAll(q.slots)
 	err = q.each(e.ctx, e, func(sl *slot, _ bool) bool {

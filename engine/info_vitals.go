@@ -26,23 +26,24 @@ type Vitals struct {
 	Output    int   // pending output in bytes
 	Stuck     bool  // the transport accepts no more output
 
-	Subscriptions int
-	Queue         int
-	QueueBytes    int   // QueueBytes64, but at most what an int holds
-	QueueBytes64  int64 // size of the queued messages
-	OnDisk        int   // the part of Queue that is in pages
-	MaxQueue      int   // 0 means no limit
-	Refusing      bool  // the queue is full, so messages are rejected; see Zone.RefuseWhenFull
-	Inflight      int
-	FixedWindow   string        // describes the fixed limit that Inflight has reached, if any
-	Oldest        time.Time     // when the oldest queued message was queued, or else the oldest in-flight one was sent
-	Dropped       int64         // messages dropped because the queue was full
-	Unfit         int64         // messages dropped because they had expired, or exceeded the client's Maximum Packet Size
-	Denied        int64         // queued and unacknowledged messages dropped because the client had lost the right to them
-	Withheld      int64         // messages whose topics an access rule hides from the client's filters
-	LastWithheld  string        // the topic of the last of them, which may be shortened
-	AckTime       time.Duration // moving average of the acknowledgement latency since the last mark, or 0
-	Unanswered    time.Time     // when the oldest unacknowledged message was sent; zero if there is none
+	Subscriptions   int
+	Queue           int
+	QueueBytes      int   // QueueBytes64, but at most what an int holds
+	QueueBytes64    int64 // size of the queued messages
+	OnDisk          int   // the part of Queue that is in pages
+	MaxQueue        int   // 0 means no limit
+	Refusing        bool  // the queue is full, so messages are rejected; see Zone.RefuseWhenFull
+	Inflight        int
+	FixedWindow     string        // describes the fixed limit that Inflight has reached, if any
+	Oldest          time.Time     // when the oldest queued message was queued, or else the oldest in-flight one was sent
+	Dropped         int64         // messages dropped because the queue was full
+	Unfit           int64         // messages dropped because they had expired, or exceeded the client's Maximum Packet Size
+	Denied          int64         // queued and unacknowledged messages dropped because the client had lost the right to them
+	Withheld        int64         // messages whose topics an access rule hides from the client's filters
+	LastWithheld    string        // the topic of the last of them, which may be shortened
+	MayKeepMessages bool          // see Engine.KeptBacklogOf
+	AckTime         time.Duration // moving average of the acknowledgement latency since the last mark, or 0
+	Unanswered      time.Time     // when the oldest unacknowledged message was sent; zero if there is none
 
 	// SharedInflight is the part of Inflight that belongs to share groups. No other member gets those messages meanwhile.
 	SharedInflight int
@@ -114,6 +115,7 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 	v.Queue, v.QueueBytes64, v.OnDisk, v.Inflight, v.Dropped = st.queued, st.bytes, st.paged, st.inflight, st.dropped
 	v.QueueBytes, v.Unfit = clampToInt(st.bytes), int64(s.unfit.Load())
 	v.Denied, v.Withheld, v.LastWithheld = 0, 0, ""
+	v.MayKeepMessages = s.mayKeepMessages()
 	if access := s.access.Load(); access != nil {
 		v.Denied, v.Withheld = access.denied.Load(), access.withheld.Load()
 		if name := access.lastWithheld.Load(); name != nil {

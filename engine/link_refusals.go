@@ -76,7 +76,7 @@ func (r *refusals) watch(s *Session, size int) {
 func (b *Batch) watchReceivers(m *Message, en *topicEntry) {
 	size := message.Size(m)
 	check := func(s *Session) {
-		if s.kind != kindLink && s.refusalToPeers(size) != accepting {
+		if s.kind != kindLink && s.refusalToPeers(b, size) != accepting {
 			b.e.links.refusals.watch(s, size)
 		}
 	}
@@ -133,9 +133,9 @@ func (l *links) followSpace(now int64) {
 func (l *links) announceRefusals() (unfinished bool) {
 	r := &l.refusals
 	began := l.e.time()
-	now := announced{refusingRoutes(r.ask()), r.room.Load()}
 	b := l.e.borrowBatch()
 	defer b.release()
+	now := announced{refusingRoutes(r.ask(b)), r.room.Load()}
 	l.sending.Lock()
 	defer l.sending.Unlock()
 	l.mu.Lock()
@@ -156,19 +156,19 @@ func (l *links) announceRefusals() (unfinished bool) {
 }
 
 // ask returns the watched sessions that still refuse messages, and forgets the others.
-func (r *refusals) ask() map[*Session]refusal {
+func (r *refusals) ask(b *Batch) map[*Session]refusal {
 	r.mu.Lock()
 	watched := maps.Clone(r.watched)
 	r.mu.Unlock()
 	answers := make(map[*Session]refusal, len(watched))
 	for s, size := range watched {
-		if answers[s] = s.refusalToPeers(size); answers[s] != accepting {
+		if answers[s] = s.refusalToPeers(b, size); answers[s] != accepting {
 			continue
 		}
 		r.mu.Lock()
 		delete(r.watched, s)
 		r.mu.Unlock()
-		if s.refusalToPeers(size) != accepting { // it has filled up again, while watch still took it for known
+		if s.refusalToPeers(b, size) != accepting { // it has filled up again, while watch still took it for known
 			r.watch(s, size)
 		}
 	}

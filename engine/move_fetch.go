@@ -278,6 +278,9 @@ func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveS
 	if st.Will != nil {
 		x.willAt = b.now + st.WillIn
 	}
+	if st.BlockedFor > 0 {
+		x.BlockedAt = e.timeline.Wall(b.now - st.BlockedFor)
+	}
 	e.space.noteAdopted(e.links.sessionOf(in.from), int64(st.size()))
 	s, err := e.install(b, x, func() error {
 		if store := e.durable.store; store == nil || store.Err() != nil || e.closing.Load() || e.memoryPressure() == MemoryCritical ||

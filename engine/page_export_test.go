@@ -95,7 +95,7 @@ func FillMoveBudget(e *Engine, peer string) {
 func DenyQueuedMessages(e *Engine, id string) {
 	b := e.borrowBatch()
 	defer b.release()
-	e.sessionOf(id).removeMessages(b, false, func(string) bool { return true })
+	e.sessionOf(id).removeMessages(b, &screen{}, func(string) bool { return true })
 }
 
 // DropQueue does to the queue of a client what a full store can do.

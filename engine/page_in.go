@@ -247,7 +247,7 @@ type pageLoad struct {
 	entryReader
 	s      *Session
 	groups map[string]*shareGroup // see groupsOf
-	screen *screen                // the session's filters, once they have been needed
+	screen *screen                // Session.pageScreen, once it has been needed
 
 	change  PageChange
 	loaded  []*refMessage
@@ -303,7 +303,7 @@ func (l *pageLoad) add(p *page, x *pagefile.Entry, flags uint8) (size int) {
 	}
 	screened := p.Flags&queue.PageScreened != 0
 	if screened && l.screen == nil {
-		l.screen = s.currentFilters()
+		l.screen = s.pageScreen()
 	}
 	if former != nil {
 		sl.Group = former.handle()
@@ -557,10 +557,14 @@ func (p *pager) sharePayload(m *Message) *refMessage {
 	return own.Ref()
 }
 
-// screenPages marks the pages of s, because their messages may no longer be allowed. Reading them all would delay the
-// client, so a marked page is checked when it is loaded: only messages that match a subscription are delivered, and the
-// subscriptions have been checked against the access rules. s.mu is held.
-func (s *Session) screenPages(b *Batch) {
+// screenPages marks the pages, because some of their messages are denied. Reading them all would delay the client, so a marked page is
+// checked when it is loaded, and only the messages that match spared are delivered.
+func (q sessionEdit) screenPages(spared *screen) {
+	s, b := q.session, q.b
+	if s.queue.Paged().Pages == 0 {
+		return
+	}
+	s.ensureAccess().pageScreen.Store(spared)
 	var marked []*page
 	for p := range s.queue.AllPages() {
 		if p.Flags&queue.PageScreened == 0 {
@@ -579,8 +583,14 @@ func (s *Session) screenPages(b *Batch) {
 // maxPagesPerChange bounds a change whose pages need not be staged in one step.
 const maxPagesPerChange = 1000
 
-// currentFilters returns a screen with the active filters of s. s.subMu is held.
-func (s *Session) currentFilters() *screen { return screenOf(s.activeSubs()) }
+// pageScreen returns the filters whose messages survive in the screened pages of s. The mark is stored without them, so after a restart or
+// a move they are those of the active subscriptions. s.subMu is held.
+func (s *Session) pageScreen() *screen {
+	if access := s.access.Load(); access != nil && access.pageScreen.Load() != nil {
+		return access.pageScreen.Load()
+	}
+	return grantedScreen(s.activeSubs())
+}
 
 // discardPages permanently removes the pages for which unwanted returns true, and returns the number of their messages.
 // s.mu is held.

@@ -137,6 +137,9 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) {
 	s.enqueued++
 	s.noteDeadline(sl.Msg.ExpiresAt())
 	s.noteQueued(b, &sl)
+	if s.permissions.Load() != nil {
+		s.noteBehindStall(sl.Msg.Topic)
+	}
 	if s.pages != nil {
 		s.pages.hasGrown = true
 	}
@@ -303,7 +306,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 	}
 	if s.queue.Len() == 0 {
 		s.setDetour(detourBacklog, false)
-		s.endDrainedCheck()
+		s.endDrainedCheck(s.window.Live())
 		s.queue.Trim(longQueue)
 		if s.stale != nil {
 			b.e.retainer.stale.list(b, s, s.stale)
@@ -339,6 +342,7 @@ func (s *Session) resendWindow(b *Batch, c *Conn, z *Zone) bool {
 			return false
 		}
 		if !s.resend(b, c, p) {
+			s.resendReleases(b, c)
 			return false
 		}
 		if s.flow != nil {
@@ -346,6 +350,19 @@ func (s *Session) resendWindow(b *Batch, c *Conn, z *Zone) bool {
 		}
 	}
 	return s.unsent == 0
+}
+
+// resendReleases lets the unsent PUBRELs pass a message that the permissions hold back. They reveal nothing, and the client may not hand
+// their messages to its application without them. s.mu is held.
+func (s *Session) resendReleases(b *Batch, c *Conn) {
+	if s.comp == 0 || s.permissions.Load() == nil {
+		return
+	}
+	for p := range (sessionView{s}).window {
+		if p.State == queue.WaitComp && p.Flags&queue.Open == 0 && !s.resend(b, c, p) {
+			return
+		}
+	}
 }
 
 // resend sends the PUBLISH or PUBREL of the slot p. It returns false if the output is full or closed. A PUBLISH that is
@@ -529,6 +546,10 @@ func (s *Session) retry(b *Batch, a *deadlines, z *Zone) {
 	for i := 0; i < s.window.Len(); i++ {
 		p := s.window.At(i)
 		if p.State == queue.Free || p.Flags&queue.Open == 0 {
+			continue
+		}
+		if permissions := s.permissions.Load(); p.Msg != nil && (permissions.IsWaiting() || permissions.Keeps(p.Msg.Topic)) {
+			a.due(b.now + int64(z.RetryInterval))
 			continue
 		}
 		if a.due(p.At+int64(z.RetryInterval)) && (stuck || !s.resend(b, c, p)) {

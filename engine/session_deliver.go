@@ -7,6 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/inflight"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/output"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -19,7 +20,7 @@ const (
 	queued                 // added to the session's queue
 	dropped                // dropped and counted
 	full                   // the output is full; nothing was done
-	waiting                // the connection is not ready yet; nothing was done
+	waiting                // the connection is not ready, or may not have the message yet; nothing was done
 	closed                 // the connection is closed; nothing was done
 )
 
@@ -221,7 +222,7 @@ func (s *Session) queueOrDrop(b *Batch, k *fanout, sl *slot, z *Zone, heldBack b
 		b.dropped(s, sl.Msg, DropOffline)
 		return dropped
 	}
-	if b.e.memoryPressure() != MemoryNormal && s.lacksMemoryFor(k.m, sl) {
+	if b.e.memoryPressure() != MemoryNormal && s.lacksMemoryFor(k.m, sl) && !editOf(b, s).yieldBacklog() {
 		// A message that was published with QoS 0 has not passed lacksRoom, even if the zone upgrades its delivery.
 		if sl.QoS == 0 || k.m.QoS == 0 {
 			b.dropped(s, sl.Msg, DropMemory)
@@ -524,9 +525,14 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 		if p.Waits {
 			return waiting
 		}
-		if c.session.refreshIfExpired(p, b.now); p.Hides(k.m.Topic) {
+		c.session.refreshIfExpired(p, b.now)
+		switch p.Judge(k.m.Topic) {
+		case permission.Withhold:
 			b.withhold(c.session, k.m.Topic)
 			return dropped
+		case permission.Keep:
+			c.session.noteStall()
+			return waiting
 		}
 	}
 	var head []byte

@@ -391,3 +391,9 @@ func (q sessionEdit) pump() {
 		q.session.pumpLocked(q.b, c)
 	}
 }
+
+// hasWaitingProducer reports whether retained messages or a replay wait for room in the queue.
+func (v sessionView) hasWaitingProducer() bool {
+	s := v.session
+	return !s.feeds.Empty() || s.readers != nil && !s.readers.parked.Empty()
+}

@@ -58,6 +58,9 @@ func (e *Engine) newSession(x *StoredSession, zone *zoneRef) *Session {
 	case kindClient:
 		s.username, s.hasUsername = x.Username, x.HasUsername
 		_, s.proof = cutProof(x.Zone)
+		if x.BlockedAt != 0 {
+			s.ensureAccess().blockedAt.Store(e.timeline.Past(x.BlockedAt, e.time()))
+		}
 	case kindLink:
 		s.link, zone = &linkSession{epoch: x.Username}, e.links.zone
 	case kindOutbox:

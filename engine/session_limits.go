@@ -114,6 +114,13 @@ func (s *Session) isFull(q *queue.Queue, z *Zone, size int, qos packet.QoS) bool
 // makeSpace evicts deliveries from q until sl fits, and returns false if it has dropped sl instead. s.mu is held.
 func (s *Session) makeSpace(b *Batch, q *queue.Queue, priority int, sl *slot, z *Zone) bool {
 	limit := s.limitFor(z, sl.QoS) // only once: it can be the queue's current size, and would shrink with each eviction
+	if s.permissions.Load() != nil && q.Full(limit, sl.Msg.Size()) {
+		// The lower limits for QoS 0 would apply without a denial too, so they only begin the wait.
+		s.noteBehindStall(sl.Msg.Topic)
+		if q.Full(s.limit(z), sl.Msg.Size()) {
+			editOf(b, s).yieldBacklog()
+		}
+	}
 	keepsAll := s.keepsAll(z)
 	byLength := limit.Len > 0 && q.Len() >= limit.Len
 	describe := func() string { return s.describeLimit(limit, byLength) }

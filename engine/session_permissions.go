@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
@@ -60,22 +61,37 @@ func (x *subject) grant(l *permission.Listing, u *sub) (permission.Grant, []perm
 }
 
 // grantAll returns the permissions of a connected client for its active subscriptions, and for those that are about to be added.
-// Deliveries wait if holds is set, or if answers are missing. Session.subMu is held.
-func (x *subject) grantAll(old *permission.Permissions, added []*sub, holds bool, refreshAt int64) (_ *permission.Permissions, missing []permission.Question) {
+// They take the exported fields of like, and also wait if answers are missing. Session.subMu is held.
+func (x *subject) grantAll(old *permission.Permissions, added []*sub, like permission.Permissions) (_ *permission.Permissions, missing []permission.Question) {
 	s := x.s
 	subs := append(s.activeSubs(), added...) // a later grant replaces an earlier one with its name
 	if old.HasEndedGrants() {                // another goroutine may still deliver what an ended subscription has matched
 		s.screen.Store(&screen{s.e.router.generation.Load(), screenOf(subs).filters})
 	}
 	p, hasOlder := permission.New(nil), s.mayHaveUngranted()
+	var suspended []*sub
+	if hasOlder && s.subState.has(subsNeedCheck) {
+		isAdded := map[string]bool{}
+		for _, u := range added {
+			isAdded[u.name] = true
+		}
+		suspended = slices.DeleteFunc(s.subs.all(), func(u *sub) bool { return !u.isSuspended() || isAdded[u.name] })
+	}
 	// Only a wildcard can match a topic that was not checked at SUBSCRIBE. An older message may have no subscription at all.
-	if x.mayHideTopics() && (hasOlder || slices.ContainsFunc(subs, (*sub).hasWildcard)) {
+	mayHide := x.mayHideTopics() && (hasOlder || slices.ContainsFunc(subs, (*sub).hasWildcard))
+	if mayHide || len(suspended) > 0 {
 		version := x.conn.rulesVersion() // first, so that a concurrent change leaves the result outdated
-		l := x.policy.List(x.who, x.answers)
+		l := permission.WithoutRules().Listing()
+		if mayHide {
+			l = x.policy.List(x.who, x.answers)
+		}
 		p = permission.New(l)
 		for _, u := range subs {
 			g, needed := x.grant(l, u)
 			p, missing = p.With(g), append(missing, needed...)
+		}
+		for _, u := range suspended {
+			p = p.WithSuspended(u.bare())
 		}
 		if hasOlder {
 			var needed []permission.Question
@@ -84,9 +100,9 @@ func (x *subject) grantAll(old *permission.Permissions, added []*sub, holds bool
 		}
 		p.Version, p.Number = version, s.e.shares.nextSort()
 	}
-	p.Waits = holds || len(missing) > 0
+	p.Waits, p.Spared = like.Waits || len(missing) > 0, like.Spared
 	if x.scrutiny.polls {
-		p.RefreshAt = refreshAt
+		p.RefreshAt = like.RefreshAt
 	}
 	return p.Reduced(), missing
 }
@@ -95,7 +111,7 @@ func (x *subject) grantAll(old *permission.Permissions, added []*sub, holds bool
 // subscriptions that are about to become active. Session.subMu is held.
 func (p *plan) grantJudged(allowed []*sub) (missing []permission.Question) {
 	p.s.updatePermissions(func(old *permission.Permissions) (next *permission.Permissions) {
-		next, missing = p.grantAll(old, allowed, p.holds, p.refreshAt)
+		next, missing = p.grantAll(old, allowed, permission.Permissions{Waits: p.holds, RefreshAt: p.refreshAt, Spared: p.spared})
 		return next
 	})
 	return missing
@@ -103,10 +119,9 @@ func (p *plan) grantJudged(allowed []*sub) (missing []permission.Question) {
 
 // grantAgain is grantAll between two calls of reconcile, whose results it keeps. Session.subMu is held.
 func (x *subject) grantAgain(old *permission.Permissions, added []*sub, refreshAt int64) *permission.Permissions {
-	if old != nil {
-		refreshAt = earliest(refreshAt, old.RefreshAt)
-	}
-	next, missing := x.grantAll(old, added, old.IsWaiting(), refreshAt)
+	like := *cmp.Or(old, &permission.Permissions{})
+	like.RefreshAt = earliest(refreshAt, like.RefreshAt)
+	next, missing := x.grantAll(old, added, like)
 	if len(missing) > 0 {
 		x.s.scheduleCheck(laneUrgent) // it waits for Session.subMu
 	}
@@ -121,12 +136,16 @@ func (s *Session) addGrant(u *sub) {
 		return
 	}
 	mayHide := c.ofClient() && !c.bypassesRules() && s.e.scrutinyFor(0).hidesTopics
-	needsCheck := s.permissions.Load().Listing() != nil || u.hasWildcard() || s.e.hasSources()
-	if !mayHide || !needsCheck {
+	needsCheck := mayHide && (u.hasWildcard() || s.e.hasSources())
+	if !needsCheck && s.permissions.Load().Listing() == nil {
 		return
 	}
 	x := c.subject()
 	s.updatePermissions(func(old *permission.Permissions) *permission.Permissions { return x.grantOneMore(old, u) })
+	if state := s.stall(); state != notStalled { // u may match kept messages
+		s.changeStall(state, stallNoticed)
+		s.scheduleCheck(laneUrgent)
+	}
 }
 
 // grantOneMore returns old with a grant for u. Session.subMu is held.
@@ -135,7 +154,9 @@ func (x *subject) grantOneMore(old *permission.Permissions, u *sub) *permission.
 	if old != nil {
 		next = *old
 	}
-	next.RefreshAt = earliest(next.RefreshAt, x.refreshTimeOf(u))
+	if x.scrutiny.polls && !x.who.Exempt {
+		next.RefreshAt = earliest(next.RefreshAt, x.refreshTimeOf(u))
+	}
 
 	// One more grant is enough if the listed rules are current, or if neither the other subscriptions nor u need any.
 	switch l := old.Listing(); {
@@ -151,11 +172,11 @@ func (x *subject) grantOneMore(old *permission.Permissions, u *sub) *permission.
 	return x.grantAgain(old, []*sub{u}, next.RefreshAt)
 }
 
-// restoreGrant limits a session that was restored, imported or moved here to the stored parts of its wide filters, until its client returns.
-// u is about to be added. s.subMu is held, or s is not yet shared.
+// restoreGrant limits a session that was restored, imported or moved here to the stored parts of its wide filters, and records its
+// suspensions, until its client returns. u is about to be added. s.subMu is held, or s is not yet shared.
 func (s *Session) restoreGrant(u *sub) {
 	s.updatePermissions(func(p *permission.Permissions) *permission.Permissions {
-		if u.isSuspended() || p.Listing() == nil && !u.isWide() {
+		if p.Listing() == nil && !u.isWide() && !u.isSuspended() {
 			return p
 		}
 		if p.Listing() == nil {
@@ -164,6 +185,9 @@ func (s *Session) restoreGrant(u *sub) {
 			for _, earlier := range s.activeSubs() {
 				p = p.With(wholeGrant(p.Listing(), earlier))
 			}
+		}
+		if u.isSuspended() {
+			return p.WithSuspended(u.bare())
 		}
 		return p.With(wholeGrant(p.Listing(), u))
 	})
@@ -174,6 +198,9 @@ func (p *plan) widenOffline() {
 	s, listing := p.s, p.policy.List(p.who, p.answers)
 	now := permission.New(listing)
 	for _, u := range p.subs {
+		if u.to == subSuspended {
+			now = now.WithSuspended(u.bare())
+		}
 		if !u.isQueuingOffline() {
 			continue
 		}
@@ -195,7 +222,9 @@ func (p *plan) widenOffline() {
 				departure = departure.With(wholeGrant(listing, u))
 			}
 		}
-		return now.Or(departure)
+		next := now.Or(departure)
+		next.Spared = departure.Spared
+		return next
 	})
 }
 
@@ -250,9 +279,16 @@ func (s *Session) mayHaveUngranted() bool {
 	return !isEmpty
 }
 
-// endDrainedCheck ends the check of deliveries if only older messages have needed it. s has no backlog, and s.mu is held.
-func (s *Session) endDrainedCheck() {
-	if s.permissions.Load().Listing() != nil && s.moving.Load() == nil {
-		s.updatePermissions((*permission.Permissions).Drained)
+// endDrainedCheck ends the check of deliveries if only older messages have needed it. s has nothing left to send, but the unacknowledged
+// messages of a suspended subscription must not be sent again. s.mu is held.
+func (s *Session) endDrainedCheck(unacknowledged int) {
+	if s.permissions.Load().Listing() == nil || s.moving.Load() != nil {
+		return
 	}
+	s.updatePermissions(func(p *permission.Permissions) *permission.Permissions {
+		if p.HasSuspended() && unacknowledged > 0 {
+			return p
+		}
+		return p.Drained()
+	})
 }

@@ -155,6 +155,15 @@ func screenOf(subs []*sub) *screen {
 	return x
 }
 
+// grantedScreen is screenOf with only the parts of a wide filter.
+func grantedScreen(subs []*sub) *screen {
+	x := &screen{}
+	for _, u := range subs {
+		x.filters = u.parts().AppendOr(x.filters, u.bare())
+	}
+	return x
+}
+
 // blocksRevoked reports whether the message in k matched only a subscription that s has lost in a recheck.
 func (s *Session) blocksRevoked(k *fanout) bool {
 	x := s.screen.Load()
@@ -188,6 +197,10 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 		hs.why = "the client tried to resume another user's session, which is still moving between nodes"
 		return openResult{}, packet.ServerUnavailable
 	}
+	// What was denied to the last user was only kept for that user.
+	subscribed, granted := screenOf(s.subs.all()), grantedScreen(s.activeSubs())
+	wasDenied := func(name string) bool { return subscribed.covers(name) && !granted.covers(name) }
+	s.restartWait(b)
 	if len(removed) > 0 {
 		s.screen.Store(kept)
 		for _, u := range removed {
@@ -198,8 +211,8 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 	}
 	s.endAssignments(b)
 	replayed := replayedBy(removed)
-	messages := s.removeMessages(b, false, func(name string) bool {
-		if replayed.covers(name) && !kept.covers(name) {
+	messages := s.removeMessages(b, grantedScreen(s.activeSubs()), func(name string) bool {
+		if wasDenied(name) || replayed.covers(name) && !kept.covers(name) {
 			return true
 		}
 		if _, checked := r.allowed[permission.Request{Name: name, Action: ActionSubscribe}]; !checked { // it arrived during the recheck

@@ -178,6 +178,10 @@ func (s *Session) dropOldest(bytes int64, forQuota bool) (freed int64) {
 	defer s.mu.Unlock()
 	keepsAll, unwanted := s.keepsAll(s.policy()), map[*page]bool{}
 	acknowledged := 0
+	if before := (sessionView{s}).queueFootprint(); editOf(b, s).yieldBacklog() {
+		after := sessionView{s}.queueFootprint()
+		freed = before.Charged().Size - after.Charged().Size
+	}
 	for _, x := range byPriority(&s.queue) {
 		if freed < bytes && !keepsAll && (forQuota || x.Source.File != 0) { // a borrowed page takes no space here
 			unwanted[x], freed = true, freed+int64(x.Weight)+sizePage
@@ -315,12 +319,30 @@ func (s *Session) refusal(size int) (refusal, limit) {
 	return accepting, ""
 }
 
+// refusalAfterYield is refusal for a message that would really be refused. Kept messages make room for it.
+func (s *Session) refusalAfterYield(b *Batch, size int) (refusal, limit) {
+	r, l := s.refusal(size)
+	if r == accepting || s.permissions.Load() == nil {
+		return r, l
+	}
+	s.mu.Lock()
+	hasYielded := editOf(b, s).yieldBacklog()
+	if hasYielded {
+		s.bound.Store(nil) // the next pass binds it again if it is still above its share
+	}
+	s.mu.Unlock()
+	if hasYielded {
+		return s.refusal(size)
+	}
+	return r, l
+}
+
 // refusalToPeers is refusal for the messages of other nodes, which do not see that the store is full.
-func (s *Session) refusalToPeers(size int) refusal {
+func (s *Session) refusalToPeers(b *Batch, size int) refusal {
 	if s.persisted.Load() != nil && errors.Is(s.e.durable.store.Err(), ErrStoreFull) && !s.status().dead {
 		return refusing
 	}
-	r, _ := s.refusal(size)
+	r, _ := s.refusalAfterYield(b, size)
 	return r
 }
 

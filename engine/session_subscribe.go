@@ -569,6 +569,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 		s.subMu.Unlock()
 		return false
 	}
+	s.dropBacklogOf(b, u)
 	e.dropSub(s, u)
 	s.trimPermissions()
 	s.subState.set(subsChanged, true)

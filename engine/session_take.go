@@ -49,36 +49,56 @@ func (q sessionEdit) removeFirst(most int, gone func(*slot) bool) (n int) {
 	return n
 }
 
-// removeMessages removes the queued and in-flight messages whose topic is denied, and returns their number. Messages
-// from a shared subscription are passed to another member. With keepOpen, it leaves the deliveries that the current
-// connection has sent, because the client counts them against its Receive Maximum until it has acknowledged them.
-func (s *Session) removeMessages(b *Batch, keepOpen bool, denied func(topic string) bool) int {
+// removeDenied drops the undelivered messages in memory for which denied returns true, and returns their number. Those of share groups go
+// to other members at the end of the round. It leaves the deliveries that the current connection has sent, because the client counts
+// them against its Receive Maximum until it has acknowledged them.
+func (q sessionEdit) removeDenied(denied func(*slot) bool) int {
+	isConnected := q.session.conn.Load() != nil
+	n, shared := q.session.takeDenied(q.b, func(p *slot) bool { return !(isConnected && p.Flags&queue.Open != 0) && denied(p) })
+	for _, sl := range shared {
+		q.b.unfit = append(q.b.unfit, unfitDelivery{q.session, sl, DropDenied})
+	}
+	return n
+}
+
+// removeMessages is removeDenied for a session that changes its user, so it also removes what has been sent, and has finished when it
+// returns. In pages, only the messages that match spared survive.
+func (s *Session) removeMessages(b *Batch, spared *screen, denied func(topic string) bool) int {
 	s.mu.Lock()
-	keepOpen = keepOpen && s.conn.Load() != nil
-	isRemoved := func(p *slot) bool { return !(keepOpen && p.Flags&queue.Open != 0) && denied(p.Msg.Topic) }
-	released := 0
+	editOf(b, s).screenPages(spared)
+	n, shared := s.takeDenied(b, func(p *slot) bool { return denied(p.Msg.Topic) })
+	s.mu.Unlock()
+	s.discardDeliveries(b, shared, DropDenied)
+	return n
+}
+
+// takeDenied removes the queued and in-flight messages for which denied returns true, and returns their number. It drops them, except
+// for those that may go to another member of a share group, which the caller passes to discardDeliveries. s.mu is held.
+func (s *Session) takeDenied(b *Batch, denied func(*slot) bool) (n int, shared []slot) {
 	for p := range (sessionView{s}).window {
-		if p.Msg != nil && s.owesRelease(p) && isRemoved(p) {
+		if p.Msg != nil && s.owesRelease(p) && denied(p) {
 			b.dropped(s, p.Msg, DropDenied)
 			s.skipToRelease(b, p)
-			released++
+			n++
 		}
 	}
-	removed := s.takeInflight(isRemoved)
-	for _, sl := range s.queue.Remove(func(p *slot) bool { return denied(p.Msg.Topic) }) {
-		if s.owesRelease(&sl) {
+	removed := append(s.takeInflight(denied), s.queue.Remove(denied)...)
+	for _, sl := range removed {
+		if mayChangeMember(&sl) {
+			shared = append(shared, sl)
+		} else {
 			b.dropped(s, sl.Msg, DropDenied)
 			s.endQueued(b, &sl)
-			released++
-		} else {
-			removed = append(removed, sl)
 		}
 	}
-	s.screenPages(b)
 	s.clearQueueAlarm(b, s.policy())
-	s.mu.Unlock()
-	s.discardDeliveries(b, removed, DropDenied)
-	return len(removed) + released
+	return n + len(removed), shared
+}
+
+// mayChangeMember reports whether p is a delivery of a share group that another member may take.
+func mayChangeMember(p *slot) bool {
+	hasBegun := p.QoS == 2 && p.Flags&queue.Sent != 0 // [MQTT-4.8.2-5]
+	return p.Group != nil && p.QoS > 0 && groupOf(p).control == "" && !hasBegun
 }
 
 // owesRelease reports whether the client needs a PUBREL even if the delivery p is dropped; see mayAwaitRelease. s.mu is held.
@@ -115,8 +135,7 @@ func (s *Session) endQueued(b *Batch, sl *slot) {
 // subscription are passed to another member, and the others are dropped for the given reason.
 func (s *Session) discardDeliveries(b *Batch, removed []slot, reason string) {
 	for _, sl := range removed {
-		begun := sl.QoS == 2 && sl.Flags&queue.Sent != 0 // [MQTT-4.8.2-5]
-		if sl.Group != nil && sl.QoS > 0 && groupOf(&sl).control == "" && !begun {
+		if mayChangeMember(&sl) {
 			b.redispatch(s, sl, reason)
 		} else {
 			b.dropped(s, sl.Msg, reason)

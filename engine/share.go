@@ -457,7 +457,10 @@ func (b *Batch) redispatchLocked(k *fanout, g *shareGroup, s *Session, sl slot, 
 		k.tooLarge = false
 		k.end()
 	}()
-	if g.strategy.Load() == nil || !b.deliverSharedLocked(k, g, memberFilter{not: []*Session{s}}) { // see remoteGroup
+	isRemote := g.strategy.Load() == nil // see remoteGroup
+	// Its own member would decline a denied message, which would then count as withheld.
+	hasNoTaker := isRemote || reason == DropDenied && !g.hasOtherMember(s)
+	if hasNoTaker || !b.deliverSharedLocked(k, g, memberFilter{not: []*Session{s}}) {
 		b.dropped(s, sl.Msg, reason)
 		return false
 	}

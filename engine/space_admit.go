@@ -71,7 +71,7 @@ func (b *Batch) refusalOfReceivers(m *Message, en *topicEntry) (why limit) {
 			return accepting, ""
 		}
 		if d.s.kind != kindLink {
-			return d.s.refusal(size)
+			return d.s.refusalAfterYield(b, size)
 		}
 		return d.s.refusalOfLink(b, m.Topic, route, size)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -42,6 +43,7 @@ const impliedStamp = "/implied-filters"
 func (n *Node) startAccess() {
 	n.engine.SetLoginCheck(n.checkLogin)
 	n.engine.SetWillCheck(n.checkWill)
+	n.engine.SetBlockedTimeCheck(func() bool { return n.meta.HasLevel(featurelevel.BlockedTime) })
 	n.engine.SetDemotionCheck(n.isDemoted)
 	n.engine.OnImpliedFilters(n.reviseAccess)
 	n.acl.revocations = newRevocations(n.engine, n.meta)
@@ -127,7 +129,7 @@ func (n *Node) reviseAccess() {
 		return
 	}
 	r.checksum = checksum
-	if n.acl.inEffect().invalid != nil { // denying everything is a precaution, and no reason to discard queues
+	if n.acl.inEffect().invalid != nil { // denying everything is a precaution, and no reason to suspend subscriptions
 		n.engine.ReviseAccess(nil, now)
 		return
 	}
@@ -260,6 +262,7 @@ func (n *Node) accessMetrics() []impl.Metric {
 		{Name: "lacewing_crl_next_update_timestamp_seconds", Help: "When the first of the node's certificate revocation lists expires, as a Unix time, or 0 if there is none.", Value: float64(firstDue)},
 		{Name: "lacewing_access_rules_version", Help: "Version of the cluster's access rules that this node uses, or 0 if it uses its ACL file.", Value: float64(n.acl.inEffect().version)},
 		{Name: "lacewing_subscriptions_revoked_total", Help: "Subscriptions that were suspended because the access rules deny them.", Counter: true, Value: float64(revoked.Subscriptions)},
+		{Name: "lacewing_access_check_delay_seconds", Help: "How long the oldest check of subscriptions has been waiting for a backend. Withdrawn rights end that much later.", Value: n.engine.AccessCheckDelay().Seconds()},
 		{Name: "lacewing_clients_revoked_total", Help: "Clients that were disconnected because of a deleted user, a changed password or superuser flag, a revoked certificate or a ban.", Counter: true, Value: float64(revoked.Clients)},
 	}
 }

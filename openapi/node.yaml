@@ -2324,6 +2324,7 @@ components:
         expire_in: {type: integer, format: int64, description: Nanoseconds until the session expires if its client does not connect. Absent if it is unknown., x-go-type-skip-optional-pointer: true}
         will: {$ref: '#/components/schemas/PeerWill'}
         will_in: {type: integer, format: int64, description: Nanoseconds until the will is due., x-go-type-skip-optional-pointer: true}
+        blocked_for: {type: integer, format: int64, description: Nanoseconds for which denied messages have been blocking allowed ones., x-go-type-skip-optional-pointer: true}
         subscriptions: {type: array, items: {$ref: '#/components/schemas/PeerMoveSubscription'}, x-go-type-skip-optional-pointer: true}
         releases: {type: array, items: {$ref: '#/components/schemas/PeerMoveRelease'}, x-go-type-skip-optional-pointer: true}
         size: {type: integer, format: int64, description: The bytes that the session takes in a store. A node that adopts it must have room for them., x-go-type-skip-optional-pointer: true}

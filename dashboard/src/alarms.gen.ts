@@ -3,12 +3,14 @@ import type { ViewName } from './route'
 
 /** The view that deals with each alarm, unless it is the list of nodes. */
 export const alarmViews = new Map<string, ViewName>([
+	['access_checks_behind', 'plugins'],
 	['access_rules_differ', 'acl'],
 	['access_rules_invalid', 'acl'],
 	['acme_failed', 'certificates'],
 	['audit_log', 'audit'],
 	['auth_plugins_differ', 'plugins'],
 	['auth_settings_differ', 'settings'],
+	['backlog_denied', 'acl'],
 	['bridge_loop', 'connectors'],
 	['crl_expired', 'certificates'],
 	['crl_rejected', 'certificates'],

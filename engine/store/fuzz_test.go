@@ -21,6 +21,7 @@ func everyRecord() [][]byte {
 			Departure: &engine.StoredDeparture{To: "a", Token: "u", Nodes: []string{"a", "b"}, Self: 1, Was: 4, Passed: 2},
 			Will:      &engine.StoredWill{Message: m, Delay: 5, Author: &engine.ClientInfo{ClientID: "c", KeepAlive: 60, ProtoVer: 5}},
 		}),
+		appendSession(nil, 1, &engine.StoredSession{ClientID: "c", Expiry: 60, BlockedAt: 1 << 60}),
 		appendUint([]byte{byte(kindSessionEnd)}, 1),
 		appendSubscription(nil, 1, &engine.StoredSubscription{Filter: "a/#", Share: "g", QoS: 1, RetainHandling: 2, ID: 500}),
 		appendSubscription(nil, 1, &engine.StoredSubscription{Filter: "a/#", QoS: 1, Owed: true, Given: "a/b"}),

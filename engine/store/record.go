@@ -40,6 +40,7 @@ const (
 	kindGiven           kind = 21 // the delivery of one of those retained messages
 	kindPage            kind = 22
 	kindPageEnd         kind = 23
+	kindBlockedSession  kind = 24 // a session whose denied messages block allowed ones
 )
 
 // Flags of records.
@@ -117,7 +118,11 @@ func timeOf(n int64) time.Time {
 }
 
 func appendSession(b []byte, session uint64, s *engine.StoredSession) []byte {
-	b = appendUint(append(b, byte(kindSession)), session)
+	k := kindSession
+	if s.BlockedAt != 0 {
+		k = kindBlockedSession
+	}
+	b = appendUint(append(b, byte(k)), session)
 	flags := bit(s.HasUsername, sessionHasUsername) | bit(s.CleanStart, sessionCleanStart) | bit(s.Connected, sessionConnected) |
 		bit(s.Fence != engine.Fence{}, sessionFence) | bit(s.Arrival != nil, sessionArrival) | bit(s.Departure != nil, sessionDeparture)
 	if s.Will != nil {
@@ -150,6 +155,9 @@ func appendSession(b []byte, session uint64, s *engine.StoredSession) []byte {
 	if d := s.Departure; d != nil {
 		b = appendNodes(appendText(appendText(b, d.To), d.Token), d.Nodes)
 		b = appendUint(appendUint(appendUint(b, uint64(d.Self)), d.Was), d.Passed)
+	}
+	if s.BlockedAt != 0 {
+		b = appendInt(b, s.BlockedAt)
 	}
 	return b
 }
@@ -309,12 +317,16 @@ func (r *record) decode(b []byte) (int, error) {
 	c := cursor{b: b}
 	*r = record{kind: kind(c.byte())}
 	switch r.kind {
-	case kindSession:
+	case kindSession, kindBlockedSession:
 		r.session = c.uint()
 		var s engine.StoredSession
 		from := c.b
 		c.dry = true
 		c.session(&s)
+		if r.kind == kindBlockedSession { // the time is part of the body, so the rest of the package need not tell the two apart
+			c.must(c.int() != 0)
+			r.kind = kindSession
+		}
 		r.body, r.seq, r.begun = from[:len(from)-len(c.b)], s.Seq, s.Begun
 	case kindSubscription, kindOwed:
 		r.session = c.uint()
@@ -588,6 +600,9 @@ func (c *cursor) session(s *engine.StoredSession) {
 		d.Self = c.node(nodes)
 		d.Was, d.Passed = c.uint(), c.uint()
 		s.Departure = optional(c, &d)
+	}
+	if !c.dry && len(c.b) > 0 { // only record.decode is dry, and all others read exactly one body
+		s.BlockedAt = c.int()
 	}
 }
 

@@ -23,3 +23,6 @@ const (
 )
 
 // The level from which nodes support each feature that Min lacks follows here, as one constant for each feature.
+
+// BlockedTime is the level from which a stored or moved session says when its denied messages began to block allowed ones.
+const BlockedTime = 19

@@ -83,7 +83,7 @@ func keys() []config.Key {
 		},
 		config.Key{
 			Name: "auth.http.max_failures", Type: config.Integer, Default: "10", Min: 0, Max: 1000000, Plugin: name,
-			Doc: "Number of consecutive requests without a response, or with status 502 to 504, after which only one request per second is sent to the URL until it responds. The others fail immediately. 0 sends all requests.",
+			Doc: "Number of consecutive requests without a response, or with status 502 to 504, after which only one request per second is sent to the URL until it responds. The others fail immediately, except for the checks of existing subscriptions. 0 sends all requests.",
 		},
 		config.Key{
 			Name: "auth.http.cache.ttl", Type: config.Duration, Default: "0", Plugin: name,

@@ -84,6 +84,8 @@ type Grant struct {
 	Denied  bool // a rule denies its filter, so it is about to be suspended or has come from an API
 
 	name    string
+	filter  string // as in Subscription, like parts; empty if the grant has ended
+	parts   Parts
 	qos     packet.QoS
 	filters []grantedFilter
 }
@@ -107,7 +109,7 @@ func (l *Listing) Grant(u Subscription, answers Answers) (g Grant, missing []Que
 	if u.Parts != "" {
 		return l.grantParts(u)
 	}
-	g = Grant{name: u.Name, qos: u.QoS}
+	g = Grant{name: u.Name, filter: u.Filter, qos: u.QoS}
 	for _, name := range append([]string{u.Filter}, l.scope.Originals(u.Filter)...) {
 		_, filter, ok := l.scope.ForRules(l.client, name)
 		if !ok {

@@ -159,7 +159,7 @@ func (l *Listing) grantParts(u Subscription) (g Grant, missing []Question) {
 			granted.before = len(l.rules)
 		}
 	}
-	return Grant{Partial: true, name: u.Name, qos: u.QoS, filters: []grantedFilter{granted}}, missing
+	return Grant{Partial: true, name: u.Name, filter: u.Filter, parts: u.Parts, qos: u.QoS, filters: []grantedFilter{granted}}, missing
 }
 
 // WithoutRules returns permissions without grants for a session whose client is not known. Only the parts of its grants hide topics.

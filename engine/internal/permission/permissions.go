@@ -20,6 +20,8 @@ type Permissions struct {
 	RefreshAt int64
 	// Version is for the caller, to tell whether the rules have changed since they were listed.
 	Version uint64
+	// Spared has the topics of undelivered messages that are allowed by themselves, although their subscriptions are suspended.
+	Spared map[string]bool
 
 	listing     *Listing // nil if nothing is hidden
 	limit       int      // the rules from this index on hide nothing
@@ -27,8 +29,9 @@ type Permissions struct {
 	hasPartial  bool     // some grant is partial; otherwise only older messages need the check
 	hasWide     bool     // some grant has parts
 	grants      *grantNode
-	added, lost int          // the numbers of grants and of ends among the nodes
-	earlier     *Permissions // what an offline session could receive when its client left, or nil
+	suspended   *suspendedFilter // only while undelivered messages may need them
+	added, lost int              // the numbers of grants and of ends among the nodes
+	earlier     *Permissions     // what an offline session could receive when its client left, or nil
 }
 
 // grantNode is an element of a list that versions of Permissions share. The first node with a name replaces the later ones, and a node
@@ -98,10 +101,10 @@ func (p *Permissions) CoveringOlder(previous *Permissions) (_ *Permissions, miss
 	return &next, missing
 }
 
-// Reduced returns p without the rules and grants if they hide nothing, and nil if nothing else is left.
+// Reduced returns p without the rules and grants if they neither hide nor keep a message, and nil if nothing else is left.
 func (p *Permissions) Reduced() *Permissions {
 	switch {
-	case p.limit > 0 || p.deniesRest || p.hasWide:
+	case p.limit > 0 || p.deniesRest || p.hasWide || p.suspended != nil:
 		return p
 	case p.Waits || p.RefreshAt != 0:
 		return &Permissions{Waits: p.Waits, RefreshAt: p.RefreshAt}

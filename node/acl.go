@@ -269,9 +269,10 @@ func (e enforcer) ApplyRules() {
 
 func (e enforcer) ApplyLists() { e.n.applyLists() }
 
-func (e enforcer) ReviseUser(ctx context.Context, username string) error {
+func (e enforcer) ReviseUsers(ctx context.Context, usernames []string) error {
 	if isClosed(e.n.serving) { // otherwise the follower of the lists checks the sessions once the node serves
-		e.n.reviseUsers(ctx, []string{username}, accesslist.MatchUser(username))
+		among, isConcerned := accesslist.Concerned(usernames)
+		e.n.reviseUsers(ctx, among, isConcerned)
 	}
 	return ctx.Err()
 }

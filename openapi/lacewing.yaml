@@ -2081,8 +2081,8 @@ paths:
       summary: Create or replace the access rules of users
       description: >-
         Either all lists are stored or none. The lists of other users are unchanged. The rules apply when the request
-        returns. If the request has one list, the subscriptions that it denies are suspended by then too, and otherwise five
-        seconds after the last change. A user whose list loses its last allow rule stays `confined`. `If-Match` and
+        returns, also to existing subscriptions, except on the nodes in `pending_nodes`.
+        A user whose list loses its last allow rule stays `confined`. `If-Match` and
         `If-None-Match` need a request with exactly one list, and refer to that list.
       parameters:
         - {$ref: '#/components/parameters/if_match'}
@@ -2128,7 +2128,7 @@ paths:
       summary: Delete the access rules of a user
       description: >-
         With `mqtt.acl_nomatch = auto`, a user whose list had an allow rule keeps an empty list with `confined`, so that the
-        deletion does not grant it every topic. Subscriptions are checked five seconds later.
+        deletion does not grant it every topic. Subscriptions are checked five seconds later, or at once if the list had no allow rule.
       parameters:
         - {$ref: '#/components/parameters/acl_username'}
         - {name: unconfine, in: query, description: 'Leave no empty list, so that the user may use every topic that no other rule denies.', schema: {type: boolean, default: false}}
@@ -3531,6 +3531,7 @@ components:
         dropped: {type: integer, format: int64, description: 'Messages for this client that a full queue has dropped, that have expired, that were too large for it, or that the access rules have taken from its queue, since its session began.'}
         withheld: {type: integer, format: int64, description: 'Messages that an access rule has hidden from this client''s subscriptions since its session began or last moved. Absent if there are none.'}
         last_withheld: {type: string, description: The topic of the last withheld message. A long topic is shortened.}
+        kept: {$ref: '#/components/schemas/KeptBacklog'}
         ack_time: {type: number, format: double, description: 'Recent time to acknowledge a message, or the age of the oldest unacknowledged message if that is greater, in milliseconds. Absent if there is no measurement.'}
         in: {type: number, format: double, description: Messages published per second.}
         out: {type: number, format: double, description: Messages received per second.}
@@ -3792,6 +3793,16 @@ components:
         connected: {type: boolean}
         no_local: {type: boolean}
         suspended: {type: boolean, description: 'The access rules deny the subscription, so it delivers nothing until they allow it again.'}
+        denied: {type: boolean, description: 'The client is offline, and its last login may no longer make this subscription. It still queues messages, and is suspended when the client returns, unless the rules or the login change.'}
+
+    KeptBacklog:
+      type: object
+      description: The undelivered messages that the access rules deny. They arrive if the rules allow them again in time.
+      required: [messages, on_disk]
+      properties:
+        messages: {type: integer, description: Denied messages in memory.}
+        on_disk: {type: integer, description: 'Further queued messages on disk, which are judged when they are loaded.'}
+        drop_at: {type: string, format: date-time, description: 'When they are dropped at the earliest. Absent while they block no allowed message.'}
 
     Subscriptions:
       type: object

@@ -14,8 +14,10 @@ type AccessChange struct {
 	Scan  bool   // only a scan of all connections finds the clients to disconnect
 	// Revoked has the device users whose logins may have ended, by kind.
 	Revoked map[string][]string `json:",omitempty"`
-	// List is the user whose subscriptions must follow its list without the usual delay, or "". The store never sets it.
-	List string `json:",omitempty"`
+	// Lists has the usernames of the lists that subscriptions must follow without the usual delay. The store never sets it. A single user
+	// is in List instead, which release 0.12.0 knows.
+	Lists []string `json:",omitempty"`
+	List  string   `json:",omitempty"`
 }
 
 // receipt collects the changes of access that are made with one context. It is safe for concurrent use.

@@ -308,7 +308,7 @@ func (s *session) printLosses(cmd *cobra.Command, v lacewing.AccessDryRun) error
 		note(cmd, "the subscriptions would be suspended until the rules allow them again")
 	}
 	if v.Queued > 0 {
-		note(cmd, "warning: up to %s would be dropped", count(v.Queued, "queued message"))
+		note(cmd, "warning: up to %s would not be delivered, and may be dropped", count(v.Queued, "queued message"))
 	}
 	if more := v.Subscriptions + v.Narrowed + v.Topics - len(v.Items); more > 0 {
 		note(cmd, "%s not shown; use --limit", count(more, "row"))

@@ -223,19 +223,24 @@ func (s *session) aclUserImport(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", args[0], err)
 	}
-	var last apiclient.Response[lacewing.UserAccessApplied]
+	var applied lacewing.UserAccessApplied
 	for stored := 0; stored < len(lists); {
 		end := stored
 		for size := 0; end < len(lists) && end-stored < listsPerRequest && size < listBytesPerRequest; end++ {
 			text, _ := json.Marshal(lists[end]) // strings always encode
 			size += len(text)
 		}
-		if last, err = apiclient.Fetch[lacewing.UserAccessApplied](s.Lacewing.PutUserAccess(cmd.Context(), lacewing.UserAccessChange{Items: lists[stored:end]})); err != nil {
+		a, err := apiclient.Fetch[lacewing.UserAccessApplied](s.Lacewing.PutUserAccess(cmd.Context(), lacewing.UserAccessChange{Items: lists[stored:end]}))
+		if err != nil {
 			return fmt.Errorf("%s: %w; the rules of %d of %s were stored, and the import can be repeated", args[0], err, stored, count(len(lists), "user"))
 		}
-		stored = end
+		// A node that has finished a later request may not have finished an earlier one.
+		a.Value.PendingNodes = append(a.Value.PendingNodes, applied.PendingNodes...)
+		slices.Sort(a.Value.PendingNodes)
+		a.Value.PendingNodes = slices.Compact(a.Value.PendingNodes)
+		applied, stored = a.Value, end
 	}
-	return s.reportLists(cmd, last.Value, nil, "stored the rules of "+count(len(lists), "user"))
+	return s.reportLists(cmd, applied, nil, "stored the rules of "+count(len(lists), "user"))
 }
 
 func (s *session) aclUserExport(cmd *cobra.Command, args []string) error {

@@ -109,6 +109,9 @@ func (s *session) noteSuspended(cmd *cobra.Command, clientID *string) {
 		if u.Suspended != nil && *u.Suspended {
 			note(cmd, "the subscription of %q to %q is suspended, because the access rules deny it", u.ClientId, u.Filter)
 		}
+		if u.Denied != nil && *u.Denied {
+			note(cmd, "the subscription of %q to %q will be suspended when the client returns, because the access rules deny it", u.ClientId, u.Filter)
+		}
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 
 const (
 	// settleTime is how long a list must be unchanged before its user's subscriptions are checked. Programs update a list
-	// by deleting it and creating it again, which must not cost a device its subscriptions and queued messages.
+	// by deleting it and creating it again, which must not cost a device the messages that are published meanwhile.
 	settleTime = 5 * time.Second
 	// maxDelay bounds that wait for a list that changes all the time.
 	maxDelay = time.Minute
@@ -90,10 +90,17 @@ func keyOf(username string) string {
 	return " "
 }
 
-// MatchUser returns a function that reports whether the list of username applies to a client with the given username.
-func MatchUser(username string) func(string) bool {
-	key := keyOf(username)
-	return func(other string) bool { return keyOf(other) == key }
+// Concerned returns a function that reports whether one of the named lists applies to a username. Each such username is a spelling of a
+// name in among, which is nil if any client may be concerned.
+func Concerned(lists []string) (among []string, isConcerned func(username string) bool) {
+	if slices.Contains(lists, raftstore.AllClients) {
+		return nil, func(string) bool { return true }
+	}
+	keys := make(map[string]bool, len(lists))
+	for _, name := range lists {
+		keys[keyOf(name)] = true
+	}
+	return lists, func(username string) bool { return keys[keyOf(username)] }
 }
 
 // Run calls revise whenever lists have settled, until ctx is done. revise must check the subscriptions of the usernames for
@@ -114,16 +121,8 @@ func (f *Follower) Run(ctx context.Context, revise func(among []string, changed 
 			}
 			var due map[string]string
 			if due, more = f.takeDue(); len(due) > 0 {
-				var among []string
-				_, concernsAll := due[raftstore.AllClients]
-				if !concernsAll {
-					among = slices.Collect(maps.Values(due))
-				}
-				revise(among, func(username string) bool {
-					key := keyOf(username)
-					_, isDue := due[key]
-					return (isDue || concernsAll) && !f.postpone(key)
-				})
+				among, isConcerned := Concerned(slices.Collect(maps.Values(due)))
+				revise(among, func(username string) bool { return isConcerned(username) && !f.postpone(keyOf(username)) })
 			}
 		}
 	}

@@ -614,8 +614,8 @@ func (m *Monitor) explainReturn(w *messagePath) {
 	}
 	switch out := p.Resume(w.Message.Topic); out.Verdict {
 	case engine.Deny:
-		s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the access rules now deny the client this topic, so the message is dropped when the client returns")
-		s.Rule, s.Advice = ruleOf(out.Steps), adviceFor(out.Steps, "to keep the queued messages, change the rule before the client returns")
+		s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the access rules now deny the client this topic, so the message is not delivered when the client returns")
+		s.Rule, s.Advice = ruleOf(out.Steps), adviceFor(out.Steps, "to have the queued messages delivered, change the rule before the client returns")
 	case engine.Ignore:
 		w.step(m, api.StepStageReceiveRules, api.StepOutcomeUnsure, id, "whether the client may receive the message when it returns depends on %s", out.Missing).Advice = sprintfPtr(testLoginAdvice)
 	}
@@ -758,9 +758,14 @@ func (m *Monitor) explainDelivery(w *messagePath, s engine.SessionInfo) {
 			say(api.StepStageSession, api.StepOutcomePasses, "the client is offline, so the message is queued behind %d others%s", r.Waiting, m.queueDetails(id))
 			return
 		}
+		if kept := m.keptBacklog(id); kept != nil && s.AwaitsAccess {
+			say(api.StepStageQueue, api.StepOutcomePasses, "the message is queued behind %d others%s: the access rules deny some of those, and they block the queue", r.Waiting, m.queueDetails(id)).Advice =
+				sprintfPtr("they are dropped once they have blocked an allowed message for %.0f seconds, unless the rules allow them again", engine.BacklogWait.Seconds())
+			return
+		}
 		if s.AwaitsAccess {
-			say(api.StepStageQueue, api.StepOutcomePasses, "the message is queued behind %d others%s: deliveries wait until a backend has provided the client's access rules, or has confirmed a denial", r.Waiting, m.queueDetails(id)).Advice =
-				sprintfPtr("a confirmation takes 15 seconds; if the wait lasts longer, check the backend with lacewing ctl alerts")
+			say(api.StepStageQueue, api.StepOutcomePasses, "the message is queued behind %d others%s: deliveries wait until a backend has provided the client's access rules", r.Waiting, m.queueDetails(id)).Advice =
+				sprintfPtr("if the wait lasts, check the backend with lacewing ctl alerts")
 			return
 		}
 		say(api.StepStageQueue, api.StepOutcomePasses, "the message is queued behind %d others%s: the client has %d unacknowledged messages, and the limit is %d", r.Waiting, m.queueDetails(id), s.Inflight, s.MaxInflight).Advice =

@@ -298,6 +298,15 @@ func ackTime(v *engine.Vitals, now time.Time) time.Duration {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
+// keptBacklog describes the undelivered messages of a client that the access rules deny, or returns nil.
+func (m *Monitor) keptBacklog(clientID string) *api.KeptBacklog {
+	k, ok := m.o.Engine.KeptBacklogOf(clientID)
+	if !ok {
+		return nil
+	}
+	return &api.KeptBacklog{Messages: k.Messages, OnDisk: k.OnDisk, DropAt: conv.NonZero(k.DropAt.UTC())}
+}
+
 // client builds a client's API row from its current state and the rates of the last round. All client rows are built
 // here.
 func (m *Monitor) client(v *engine.Vitals) api.Client {
@@ -309,6 +318,9 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 	}
 	if v.HasUsername {
 		c.Username = &v.Username
+	}
+	if v.MayKeepMessages {
+		c.Kept = m.keptBacklog(v.ClientID)
 	}
 	if !v.Since.IsZero() {
 		since := v.Since.UTC()

@@ -17,12 +17,7 @@ func (h *handlers) ListUserAccess(_ context.Context, r api.ListUserAccessRequest
 
 // PutUserAccess implements put_user_access.
 func (h *handlers) PutUserAccess(ctx context.Context, r api.PutUserAccessRequestObject) (api.PutUserAccessResponseObject, error) {
-	applied, err := h.admin.Lists.Edit(ctx, access.ReplaceLists, r.Body.Items...)
-	if err == nil && len(r.Body.Items) == 1 {
-		applied.PendingNodes = h.admin.Lists.ConfirmReplacement(ctx, r.Body.Items[0].Username)
-	} else {
-		applied.PendingNodes = h.admin.Cluster.ConfirmAccess(ctx)
-	}
+	applied, err := h.admin.Lists.Replace(ctx, r.Body.Items...)
 	return api.PutUserAccess200JSONResponse(applied), err
 }
 
@@ -34,12 +29,7 @@ func (h *handlers) GetUserAccess(_ context.Context, r api.GetUserAccessRequestOb
 
 // DeleteUserAccess implements delete_user_access.
 func (h *handlers) DeleteUserAccess(ctx context.Context, r api.DeleteUserAccessRequestObject) (api.DeleteUserAccessResponseObject, error) {
-	if conv.Deref(r.Params.Unconfine) {
-		applied, err := h.admin.Lists.Release(ctx, r.Params.Username)
-		applied.PendingNodes = h.admin.Cluster.ConfirmAccess(ctx)
-		return api.DeleteUserAccess200JSONResponse(applied), err
-	}
-	applied, err := h.editLists(ctx, access.DeleteLists, api.UserAccess{Username: r.Params.Username})
+	applied, err := h.admin.Lists.Delete(ctx, r.Params.Username, conv.Deref(r.Params.Unconfine))
 	return api.DeleteUserAccess200JSONResponse(applied), err
 }
 
@@ -51,13 +41,6 @@ func (h *handlers) GetCommonAccess(context.Context, api.GetCommonAccessRequestOb
 
 // PutCommonAccess implements put_common_access.
 func (h *handlers) PutCommonAccess(ctx context.Context, r api.PutCommonAccessRequestObject) (api.PutCommonAccessResponseObject, error) {
-	applied, err := h.editLists(ctx, access.ReplaceLists, api.UserAccess{Username: access.AllClients, Rules: r.Body.Rules})
+	applied, err := h.admin.Lists.Replace(ctx, api.UserAccess{Username: access.AllClients, Rules: r.Body.Rules})
 	return api.PutCommonAccess200JSONResponse(applied), err
-}
-
-// editLists changes access lists, and adds the nodes that have not confirmed the change to the result.
-func (h *handlers) editLists(ctx context.Context, edit access.ListEdit, lists ...api.UserAccess) (api.UserAccessApplied, error) {
-	applied, err := h.admin.Lists.Edit(ctx, edit, lists...)
-	applied.PendingNodes = h.admin.Cluster.ConfirmAccess(ctx)
-	return applied, err
 }

@@ -55,7 +55,8 @@ const tryDraft = () => task.run(async () => void (result.value = await preview(p
 function store(rules: Rule[]) {
 	const params = { header: base.value?.exists ? ifMatch(base.value) : { 'If-None-Match': '*' } }
 	if (!username) return unwrap(lacewing.PUT('/acl/all_clients', { params, body: { rules } }))
-	if (rules.length) return unwrap(lacewing.PUT('/acl/users', { params, body: { items: [{ username, rules }] } }))
+	// A deletion applies at once only if the list has no allow rule, but a replacement always does.
+	if (rules.length || base.value?.rules?.some((rule) => rule.permission === 'allow')) return unwrap(lacewing.PUT('/acl/users', { params, body: { items: [{ username, rules }] } }))
 	return unwrap(lacewing.DELETE('/acl/user', { params: { query: { username }, header: ifMatch(base.value) } })).catch(orNull)
 }
 async function apply(rules: Rule[]) {

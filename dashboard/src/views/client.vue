@@ -18,6 +18,7 @@ import Badge from '../ui/Badge.vue'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
 import Name from '../ui/Name.vue'
+import Notice from '../ui/Notice.vue'
 import Page from '../ui/Page.vue'
 
 const id = route.value.id
@@ -117,6 +118,10 @@ const filters: Column<Schemas['Subscription']>[] = [
 			<a class="button" :href="to('explain', '', { receiver: id })">{{ p.why }}</a>
 			<button v-for="action in actions" :key="action" type="button" :class="{ danger: action !== 'kick' }" @click="start(action).then(after)">{{ t.actions[action].verb }}</button>
 		</template>
+		<Notice v-if="data?.kept" tone="warning">
+			{{ p.kept(count(data.kept.messages)) }} {{ data.kept.on_disk ? p.kept_on_disk(count(data.kept.on_disk)) : '' }}
+			{{ data.kept.drop_at ? p.kept_until(moment(data.kept.drop_at)) : p.kept_for_now }}
+		</Notice>
 		<Facts v-if="data" :facts="tiles" tiles />
 		<Card v-else-if="data === null" flush><Empty icon="cable" :text="isDots ? p.dots : p.no_session" /></Card>
 		<div :class="data ? 'split reverse' : 'stack'">
@@ -124,7 +129,7 @@ const filters: Column<Schemas['Subscription']>[] = [
 				<Card :title="t.menu.events" flush><Events ref="past" :client="id" :size="8" /></Card>
 				<Card v-if="data" :title="t.menu.subscriptions" flush>
 					<Table :label="t.menu.subscriptions" :columns="filters" :rows="subscriptions.data.value?.items" :by="(s) => s.filter" :none="p.no_subscriptions" limited>
-						<template #filter="{ row }"><Name :text="row.filter" /> <Badge v-if="row.suspended" tone="warning" :title="t.client.suspended_about">{{ t.client.suspended }}</Badge></template>
+						<template #filter="{ row }"><Name :text="row.filter" /> <Badge v-if="row.suspended" tone="warning" :title="t.client.suspended_about">{{ t.client.suspended }}</Badge><Badge v-else-if="row.denied" tone="warning" :title="t.client.denied_about">{{ t.client.denied }}</Badge></template>
 						<template v-if="can('operator')" #actions="{ row }"><button type="button" class="plain" @click="unsubscribe(row.filter)">{{ p.unsubscribe }}</button></template>
 					</Table>
 					<div v-if="subscriptions.data.value?.next" class="foot bar">

@@ -54,7 +54,7 @@ const columns: Column<Schemas['Subscription']>[] = [
 				<span v-if="data" class="quiet" role="status">{{ s.found(data.total, count(data.total)) }}</span>
 			</template>
 			<Table :label="t.menu.subscriptions" :columns="columns" :rows="data?.items" :by="(r) => [r.node, r.client_id, r.filter].join('\n')" :none="word ? s.no_match : s.none_yet" icon="rss">
-				<template #filter="{ row }"><Name :text="row.filter" /> <Badge v-if="row.suspended" tone="warning" :title="t.client.suspended_about">{{ t.client.suspended }}</Badge></template>
+				<template #filter="{ row }"><Name :text="row.filter" /> <Badge v-if="row.suspended" tone="warning" :title="t.client.suspended_about">{{ t.client.suspended }}</Badge><Badge v-else-if="row.denied" tone="warning" :title="t.client.denied_about">{{ t.client.denied }}</Badge></template>
 				<template #connected="{ row }"><Badge :tone="row.connected ? 'good' : 'off'">{{ t.clients.states[row.connected ? 'online' : 'offline'] }}</Badge></template>
 			</Table>
 			<Pager v-model="cursors" :size="size" :page="data" />

@@ -23,8 +23,8 @@ type Enforcer interface {
 	ApplyRules()
 	// ApplyLists puts the latest stored lists and superuser flags into effect.
 	ApplyLists()
-	// ReviseUser checks the subscriptions of a user against its list, which ApplyLists has applied. The error is that of ctx.
-	ReviseUser(ctx context.Context, username string) error
+	// ReviseUsers checks the subscriptions against the lists of the given users, which ApplyLists has applied. The error is that of ctx.
+	ReviseUsers(ctx context.Context, usernames []string) error
 	// ApplyBans disconnects the clients of the latest bans on client IDs.
 	ApplyBans()
 	// AwaitScan waits until all connections have been checked against the metadata up to a log index, which the node has applied.
@@ -95,7 +95,10 @@ func (s *Service) confirm(ctx context.Context, change raftstore.AccessChange) (n
 		}
 	}
 	if change.List != "" {
-		if err := s.enforcer.ReviseUser(ctx, change.List); err != nil {
+		change.Lists = append(change.Lists, change.List)
+	}
+	if len(change.Lists) > 0 {
+		if err := s.enforcer.ReviseUsers(ctx, change.Lists); err != nil {
 			return none, err
 		}
 	}

@@ -192,11 +192,43 @@ func (s Lists) Release(ctx context.Context, username string) (api.UserAccessAppl
 	return s.edit(ctx, DeleteLists, []api.UserAccess{{Username: username}})
 }
 
-// ConfirmReplacement is [admin.Cluster.ConfirmAccess] for an edit that has replaced the list of one user. The nodes also check that user's
-// subscriptions, because no second request is needed to complete the change.
-func (s Lists) ConfirmReplacement(ctx context.Context, username string) (pending []string) {
+// Replace is [Lists.Edit] for complete lists. No second request is needed to finish the change, so the nodes also check the subscriptions
+// before it returns. The result has the nodes that have not finished.
+func (s Lists) Replace(ctx context.Context, lists ...api.UserAccess) (api.UserAccessApplied, error) {
+	applied, err := s.Edit(ctx, ReplaceLists, lists...)
+	if err == nil {
+		applied.PendingNodes = s.confirmSubscriptions(ctx, conv.Map(lists, func(l api.UserAccess) string { return l.Username }))
+	}
+	return applied, err
+}
+
+// Delete deletes the list of a user, and with unconfine also ends its confinement. A script may be about to store the list again, so the
+// subscriptions are checked later, unless the deletion can only give access back. The result and the errors are those of [Lists.Replace].
+func (s Lists) Delete(ctx context.Context, username string, unconfine bool) (applied api.UserAccessApplied, err error) {
+	old := s.cluster.Store.View().AccessList(username)
+	if unconfine {
+		applied, err = s.Release(ctx, username)
+	} else {
+		applied, err = s.Edit(ctx, DeleteLists, api.UserAccess{Username: username})
+	}
+	switch {
+	case err != nil:
+	case old != nil && !old.HasAllowRule():
+		applied.PendingNodes = s.confirmSubscriptions(ctx, []string{username})
+	default:
+		applied.PendingNodes = s.cluster.ConfirmAccess(ctx)
+	}
+	return applied, err
+}
+
+// confirmSubscriptions is [admin.Cluster.ConfirmAccess] that also has the subscriptions checked against the lists of the given users.
+func (s Lists) confirmSubscriptions(ctx context.Context, usernames []string) (pending []string) {
 	change := raftstore.TakeChange(ctx)
-	change.List = username
+	if len(usernames) == 1 && usernames[0] != AllClients {
+		change.List = usernames[0]
+	} else {
+		change.Lists = usernames
+	}
 	_, pending = admin.ConfirmAccessBy(ctx, s.cluster, admin.AskConfirm.With(change))
 	return pending
 }

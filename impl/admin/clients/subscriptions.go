@@ -91,11 +91,18 @@ func (s *Service) subscriptions(ctx context.Context, q subscriptionSearch) (part
 		}
 		_, out.Total = e.Subscriptions(0, 0)
 	}
+	denied := map[string]map[string]bool{} // by the ID of an offline client
 	for _, p := range best.cut() {
-		_, connected := e.Client(p.Row.ClientID)
+		id := p.Row.ClientID
+		_, connected := e.Client(id)
+		if !connected && denied[id] == nil {
+			if predictor := e.PredictSession(id); predictor != nil {
+				denied[id] = predictor.DeniedSubscriptions()
+			}
+		}
 		out.Rows = append(out.Rows, placed[api.Subscription]{p.At, api.Subscription{
-			ClientId: p.Row.ClientID, Node: node, Filter: p.At.Filter, Qos: int(p.Row.QoS), Connected: connected, NoLocal: conv.NonZero(p.Row.NoLocal),
-			Suspended: conv.NonZero(p.Row.Suspended),
+			ClientId: id, Node: node, Filter: p.At.Filter, Qos: int(p.Row.QoS), Connected: connected, NoLocal: conv.NonZero(p.Row.NoLocal),
+			Suspended: conv.NonZero(p.Row.Suspended), Denied: conv.NonZero(denied[id][p.Row.Name()]),
 		}})
 	}
 	return out, nil

@@ -503,9 +503,11 @@ func TestDocumentsKeepTheirStructure(t *testing.T) {
 		"xml":   {"xml/out", `<m v="${v}">${v}</m>`},
 		"text":  {"text/out", "[${v}] is hot"},
 		"topic": {"topic/out/${v}", "x"},
+		"whole": {"whole/out", "${v}"},
+		"join":  {"join/out/${joined}", "x"},
 	} {
 		key := "rule." + name + "."
-		settings = append(settings, key+`sql=SELECT payload.v AS v FROM "`+name+`/in"`, key+"dead_letters=on",
+		settings = append(settings, key+`sql=SELECT payload.v AS v, concat('id-', v) AS joined FROM "`+name+`/in"`, key+"dead_letters=on",
 			key+"republish.topic="+templates[0], key+"republish.payload="+templates[1], key+"republish.qos=0")
 	}
 	b := start(t, settings...)
@@ -520,6 +522,9 @@ func TestDocumentsKeepTheirStructure(t *testing.T) {
 		return strings.ContainsFunc(text, among)
 	}
 	largeExponent := regexp.MustCompile(`\de\d`) // it is written with a plus sign
+	unfitForTopic := func(s sample) bool {
+		return s.value == "null" || strings.ContainsAny(s.value, "+#") || hasRune(s, unicode.IsControl) || largeExponent.MatchString(s.value)
+	}
 	routes := []struct {
 		name, topic string
 		mayFail     func(sample) bool
@@ -541,9 +546,11 @@ func TestDocumentsKeepTheirStructure(t *testing.T) {
 		{"text", "text/in", func(sample) bool { return false }, func(s sample, m *packet.Publish) bool {
 			return isText(s, strings.TrimSuffix(string(m.Payload[1:]), "] is hot"))
 		}},
-		{"topic", "topic/in", func(s sample) bool {
-			return s.value == "null" || strings.ContainsAny(s.value, "+#") || hasRune(s, unicode.IsControl) || largeExponent.MatchString(s.value)
-		}, func(s sample, m *packet.Publish) bool {
+		{"whole", "whole/in", func(sample) bool { return false }, func(s sample, m *packet.Publish) bool { return isText(s, string(m.Payload)) }},
+		{"join", "join/in", unfitForTopic, func(s sample, m *packet.Publish) bool {
+			return s.value != "null" && s.isText(strings.TrimPrefix(string(m.Topic), "join/out/id-"))
+		}},
+		{"topic", "topic/in", unfitForTopic, func(s sample, m *packet.Publish) bool {
 			return s.isText(strings.TrimPrefix(string(m.Topic), "topic/out/")) && !bytes.ContainsAny(m.Topic, "+#") && !bytes.ContainsFunc(m.Topic, unicode.IsControl)
 		}},
 		{"lua", "lua/out", func(s sample) bool { return strings.Contains(s.value, "1e400") }, func(s sample, m *packet.Publish) bool {
@@ -574,8 +581,23 @@ func TestDocumentsKeepTheirStructure(t *testing.T) {
 			watcher()
 		}
 	}
+	// Without the field, a longer payload still arrives. Nothing is published under an invented topic, or as an invented payload.
+	for name, want := range map[string]string{
+		"json": `{"urgent":false,"v":null,"text":"undefined"}`, "xml": `<m v="undefined">undefined</m>`, "text": "[undefined] is hot",
+		"topic": "", "whole": "", "join": "",
+	} {
+		publish(name+"/in", []byte("{}"))
+		publish("end/out", nil)
+		if m := watcher(); string(m.Payload) != want {
+			t.Errorf("%s: a missing value has become %q at %q", name, m.Payload, m.Topic)
+		} else if want == "" {
+			failures[name]++
+			continue
+		}
+		watcher()
+	}
 	t.Log("failures:", failures)
-	for _, name := range []string{"json", "xml", "text", "topic"} {
+	for _, name := range []string{"json", "xml", "text", "topic", "whole", "join"} {
 		letters, err := apiclient.Fetch[api.DeadLetters](b.api.Lacewing.ListDeadLetters(t.Context(), api.KindRule, name, &api.ListDeadLettersParams{Limit: new(1000)}))
 		if got := len(letters.Value.Items); got != failures[name] {
 			t.Errorf("%s: got %d dead letters (%v) for %d failures", name, got, err, failures[name])

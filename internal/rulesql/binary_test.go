@@ -11,7 +11,7 @@ func TestBinaryFunctions(t *testing.T) {
 subbits(hexstr2bin('41AD'), 1, 32, 'float') ==> null
 subbits(hexstr2bin('41AD999A'), 1, 64, 'float') ==> null
 [subbits(hexstr2bin('7FC00000'), 1, 32, 'float'), try_float(subbits(hexstr2bin('FF800000'), 1, 32, 'float'))] ==> [null,null]
-subbits(hexstr2bin('41AD'), 1, 32) ==> 16813
+subbits(hexstr2bin('41AD'), 1, 32) ==> null
 [bin2hexstr('ab', '0x'), sqlserver_bin2hexstr('hello'), hexstr2bin('0x6162', '0x'), bin2hexstr('')] ==> ["0x6162","0x68656C6C6F","ab",""]
 hexstr2bin('6162', '0x') ==> error: does not begin with
 base64_encode(hexstr2bin('FBFF')) + base64_encode(hexstr2bin('FBFF'), 'urlsafe') ==> "+/8=-_8="

@@ -14,7 +14,8 @@ type function struct {
 	least, most int // number of arguments
 	run         func(a args) Value
 	// cheap marks a function whose work does not grow with its arguments, or that counts its own work.
-	cheap bool
+	cheap   bool
+	selects bool // see selecting
 	// prepare, if not nil, checks the arguments at compile time. Its result is passed to run.
 	prepare func(args []expr) (any, error)
 }
@@ -71,6 +72,9 @@ func (c *call) eval(e *Evaluator) Value {
 	v := c.f.run(args{e, c, e.stack[base:]})
 	if !c.f.cheap {
 		e.spend(v.size())
+	}
+	if c.f.invents(e.stack[base:], v) {
+		v = v.asInvented()
 	}
 	e.stack = e.stack[:base]
 	return v

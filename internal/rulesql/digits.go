@@ -7,7 +7,7 @@ import (
 
 // digits is the container of the strings that stand for 64-bit integers. Such a value is a number in arithmetic and in
 // comparisons. Everywhere else, including JSON and stored rows, it is a string.
-var digits = container{kind: String}
+var digits = container{kind: String, quoted: true}
 
 // QuotedInt returns an integer that is written as a string.
 func QuotedInt(n int64) Value { return Value{c: &digits, s: strconv.FormatInt(n, 10)} }
@@ -15,7 +15,7 @@ func QuotedInt(n int64) Value { return Value{c: &digits, s: strconv.FormatInt(n,
 // QuotedUint returns an unsigned integer that is written as a string.
 func QuotedUint(n uint64) Value { return Value{c: &digits, s: strconv.FormatUint(n, 10)} }
 
-func (v Value) isQuoted() bool { return v.c == &digits }
+func (v Value) isQuoted() bool { return v.c != nil && v.c.quoted }
 
 func (v Value) isInteger() bool { return v.Kind() == Int || v.isQuoted() }
 

@@ -39,7 +39,7 @@ type Input interface {
 // reuses its memory between inputs. The zero value is ready for [Evaluator.Reset]. It must not be copied or used
 // concurrently.
 type Evaluator struct {
-	// UndefinedAsText is as in [Row], for the functions that produce JSON.
+	// UndefinedAsText is as in [Row], for the functions that produce JSON. It also makes subbits read a short frame as EMQX does.
 	UndefinedAsText bool
 	// Warn, if not nil, receives descriptions of likely mistakes, such as a comparison with an undefined value.
 	Warn func(string)
@@ -99,7 +99,7 @@ func recycle[T any](buffer []T) []T {
 func (e *Evaluator) Reset(in Input) {
 	e.in, e.payload = in, Value{}
 	e.worked, e.decoded, e.lastText, e.lastValue = 0, 0, "", Value{}
-	e.document.parsed, e.document.top.members = false, recycle(e.document.top.members)
+	e.document.parsed, e.document.top.members, e.document.top.shadowed = false, recycle(e.document.top.members), nil
 	e.rows, e.containers, e.members = recycle(e.rows), recycle(e.containers), recycle(e.members)
 }
 

@@ -158,7 +158,9 @@ func subbits(a args) Value {
 		start, length = a.count(1, 1)-1, a.count(2, 0)
 	}
 	kind, signed, little := a.option(3, "integer", "float", "bits"), a.option(4, "unsigned", "signed") == "signed", a.option(5, "big", "little") == "little"
-	if start >= 8*len(data) || kind == "float" && length > 8*len(data)-start { // the first half of a float is not a shorter float
+	// The first half of a number is not a shorter number. EMQX reads the bits that exist, except for a float.
+	isShort, readsLikeEMQX := length > 8*len(data)-start, a.e.UndefinedAsText && kind != "float"
+	if start >= 8*len(data) || isShort && !readsLikeEMQX {
 		return Value{}
 	}
 	length = min(length, 8*len(data)-start)

@@ -31,10 +31,10 @@ var collectionFunctions = map[string]*function{
 		return BoolValue(false)
 	}),
 
-	"map_get":  cheap(2, 3, func(a args) Value { return getField(a, a.dottedKey()) }),
-	"mget":     cheap(2, 3, func(a args) Value { return getField(a, []step{{key: a.str(0)}}) }),
-	"map_put":  cheap(3, 3, func(a args) Value { return a.e.put(a.object(2), a.dottedKey(), a.v[1]) }),
-	"mput":     cheap(3, 3, func(a args) Value { return a.e.put(a.object(2), []step{{key: a.str(0)}}, a.v[1]) }),
+	"map_get":  selecting(cheap(2, 3, func(a args) Value { return getField(a, a.dottedKey()) })),
+	"mget":     selecting(cheap(2, 3, func(a args) Value { return getField(a, []step{{key: a.str(0)}}) })),
+	"map_put":  selecting(cheap(3, 3, func(a args) Value { return a.e.put(a.object(2), a.dottedKey(), a.v[1]) })),
+	"mput":     selecting(cheap(3, 3, func(a args) Value { return a.e.put(a.object(2), []step{{key: a.str(0)}}, a.v[1]) })),
 	"map_new":  cheap(0, 0, func(args) Value { return ObjectValue() }),
 	"map":      cheap(1, 1, func(a args) Value { return a.object(0) }),
 	"map_size": cheap(1, 1, func(a args) Value { return IntValue(int64(a.object(0).Len())) }),

@@ -96,6 +96,12 @@ type checker interface {
 	Check(data Value, messageType string, spend func(units int)) error
 }
 
+// An ambiguousChecker is a Schema of a format in which a field can have several values, and parsers differ in which one they take.
+type ambiguousChecker interface {
+	// CheckAllValues returns an error if any of those values does not match. A statement reads only the last one.
+	CheckAllValues(data Value, spend func(units int)) error
+}
+
 func checkData(s Schema, data Value, messageType string, spend func(int)) error {
 	if c, ok := s.(checker); ok {
 		return c.Check(data, messageType, spend)
@@ -211,6 +217,9 @@ func (e *Evaluator) check(s Schema, payload []byte, messageType string) (mismatc
 	e.begin(MaxWork + payloadAllowance*len(payload))
 	e.payload = StringValue(asString(payload))
 	e.sharePayload()
+	if c, ok := s.(ambiguousChecker); ok {
+		return c.CheckAllValues(e.payload, e.timedSpend()), nil
+	}
 	return checkData(s, e.payload, messageType, e.timedSpend()), nil
 }
 

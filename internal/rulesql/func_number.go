@@ -190,10 +190,10 @@ var typeFunctions = map[string]*function{
 		}
 		return BoolValue(a.v[0].s == "" && a.v[0].Len() == 0)
 	}),
-	"coalesce": coalescing(func(v Value) bool { return v.Kind() == Undefined }),
-	"coalesce_ne": coalescing(func(v Value) bool {
+	"coalesce": selecting(coalescing(func(v Value) bool { return v.Kind() == Undefined })),
+	"coalesce_ne": selecting(coalescing(func(v Value) bool {
 		return v.Kind() == Undefined || v.Kind() == String && v.s == "" || v.Kind() == Array && v.Len() == 0
-	}),
+	})),
 }
 
 // lenientNumber returns the number that v is or spells, apart from surrounding white space, or an undefined value. A boolean

@@ -53,7 +53,7 @@ var stringFunctions = map[string]*function{
 		for _, v := range a.of(0, Array).Members() {
 			literals = append(literals, sqlLiteral(v))
 		}
-		return StringValue(strings.Join(literals, ", "))
+		return joinedText(strings.Join(literals, ", "), a.v[0].hasGap())
 	}),
 	"split": fn(2, 3, splitString),
 	"tokens": fn(2, 3, func(a args) Value {
@@ -123,7 +123,7 @@ func join(a args, list Value, separator string) Value {
 		}
 		out = appendText(out, a.lossless(list.Index(i)), a.e.UndefinedAsText)
 	}
-	return StringValue(string(out))
+	return joinedText(string(out), list.hasGap())
 }
 
 // indexFrom finds the last occurrence if side is "trailing", and otherwise the first.
@@ -213,7 +213,7 @@ func sprintf(a args) Value {
 	if a.has(next) {
 		a.failf("the format does not use all arguments")
 	}
-	return StringValue(string(out))
+	return joinedText(string(out), slices.ContainsFunc(a.v, func(v Value) bool { return v.lacksValue() || v.hasGap() }))
 }
 
 // formatControl formats argument i for one control sequence.

@@ -137,7 +137,7 @@ func split(s string, i int, into *container) (v Value, end int) {
 	if into == nil {
 		into = new(container)
 	}
-	into.kind, into.members, into.repeated, into.index = Array, into.members[:0], false, nil
+	into.kind, into.members, into.repeated, into.index, into.shadowed = Array, into.members[:0], false, nil, nil
 	if s[i] == '{' {
 		into.kind, into.repeated = Object, true
 	}

@@ -12,8 +12,9 @@ type parser struct {
 	ranged      int  // elements of the ranges so far
 	inCondition bool // in dialect 3, double quotes make a string here
 
-	reads   []token  // the first name of each path that is read
-	aliases []string // the first name of each alias
+	reads       []token  // the first name of each path that is read
+	aliases     []string // the first name of each alias
+	aliasStarts []int    // their positions in the text
 }
 
 // condition parses the expression of WHERE, INCASE or WHEN.

@@ -69,6 +69,10 @@ func (e *Evaluator) enter(v Value) Value {
 			e.chargeJSON(v.s)
 		}
 		return v.enter()
+	case v.IsInvented(): // its value must not be shared with an equal text that has no mark
+		e.spend(len(v.s))
+		e.chargeJSON(v.s)
+		return v.enter()
 	}
 	if e.spend(len(v.s)); v.s != e.lastText {
 		e.chargeJSON(v.s)

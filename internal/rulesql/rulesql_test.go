@@ -180,7 +180,7 @@ base64_decode('YQ') ==> error: base64
 json_encode(json_decode(' [1.0, "\u00e9\ud83d\ude00\n", 1E2, 18446744073709551615] ')) ==> "[1.0,\"é😀\\n\",100.0,18446744073709551615]"
 [gunzip(gzip('a')), unzip(zip('b')), zip_uncompress(zip_compress('c')), gunzip(hexstr2bin('1F8B0800000000000003CB48CDC9C9070086A6103605000000'))] ==> ["a","b","c","hello"]
 [subbits(hexstr2bin('9F4E58'), 8), subbits(hexstr2bin('9F4E58'), 9, 8), subbits(hexstr2bin('9F4E58'), 1, 16, 'integer', 'signed', 'big'), subbits(hexstr2bin('9F4E58'), 1, 16, 'integer', 'unsigned', 'little')] ==> [159,78,-24754,20127]
-[subbits(hexstr2bin('3FC00000'), 1, 32, 'float'), subbits(hexstr2bin('3E00'), 1, 16, 'float'), subbits('ab', 9, 99, 'bits'), subbits('a', 9, 1)] ==> [1.5,1.5,"b",null]
+[subbits(hexstr2bin('3FC00000'), 1, 32, 'float'), subbits(hexstr2bin('3E00'), 1, 16, 'float'), subbits('ab', 9, 8, 'bits'), subbits('a', 9, 1)] ==> [1.5,1.5,"b",null]
 [rfc3339_to_unix_ts('2024-02-23T15:56:30.535+08:00', 'millisecond'), rfc3339_to_unix_ts(unix_ts_to_rfc3339(1708675000123456, 'microsecond'), 'microsecond')] ==> [1708674990535,1708675000123456]
 format_date('millisecond', '+05:45', '%Y-%m-%d %H:%M:%S.%3N %6N %z %:z %::z %q', 1708675000123) ==> "2024-02-23 13:41:40.123 123000 +0545 +05:45 +05:45:00 %q"
 [date_to_unix_ts('second', '%Y-%m-%d %H:%M:%S%:z', '1970-01-02 00:00:00+01:00'), date_to_unix_ts('millisecond', 3600, '%Y%m%d %S.%3N%z', '19700102 00.5+0100')] ==> [82800,79200500]

@@ -3,6 +3,7 @@ package rulesql
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -37,9 +38,8 @@ type Statement struct {
 	Schemas []SchemaUse
 	// Reads has the first name of each path that the statement reads.
 	Reads []string
-	// QuotedNames has those of Reads that are in double quotes, and are neither a column nor a field of an event. Each was probably meant
-	// as a string.
-	QuotedNames []string
+	// UnknownNames has those of Reads that are neither an earlier column nor a field of the statement's events.
+	UnknownNames []UnknownName
 	// Mistakes describes the expressions that can never work, each with the right spelling.
 	Mistakes []string
 
@@ -49,6 +49,12 @@ type Statement struct {
 	// columns do not hide the payload from the other clauses.
 	partialPayload bool
 	cost           int // the work of evaluating each expression once, without the work that depends on the values
+}
+
+// An UnknownName never has a value.
+type UnknownName struct {
+	Name   string
+	Quoted bool // it is in double quotes, so it was probably meant as a string
 }
 
 // SchemaUse is a schema with the message type that a statement asks of it.
@@ -132,8 +138,10 @@ func (p *parser) statement() {
 	}
 	for _, read := range p.reads {
 		s.Reads = append(s.Reads, read.text)
-		if read.kind == tokenQuoted && !p.isKnown(read.text) {
-			s.QuotedNames = append(s.QuotedNames, read.text)
+		name := UnknownName{read.text, read.kind == tokenQuoted}
+		meansNoValue := !name.Quoted && (strings.EqualFold(name.Name, "null") || strings.EqualFold(name.Name, "undefined"))
+		if !meansNoValue && !p.canHaveValue(read) && !slices.Contains(s.UnknownNames, name) {
+			s.UnknownNames = append(s.UnknownNames, name)
 		}
 	}
 	s.partialPayload = !slices.ContainsFunc(s.columns, func(c column) bool { return c.aliased && c.target.root == payloadField })
@@ -173,7 +181,7 @@ func (p *parser) column() column {
 		if slices.ContainsFunc(c.target.steps, step.isSlice) {
 			p.failAt(at, "an alias cannot contain a slice")
 		}
-		p.aliases = append(p.aliases, c.target.root)
+		p.aliases, p.aliasStarts = append(p.aliases, c.target.root), append(p.aliasStarts, at)
 	} else if own, ok := c.value.(*path); ok {
 		c.target = &path{root: own.root, steps: slices.DeleteFunc(slices.Clone(own.steps), step.isSlice)}
 	} else {
@@ -193,8 +201,18 @@ func (p *parser) checkColumnNames() {
 
 // isKnown reports whether a name is a column, the element of FOREACH, or a field of one of the statement's events.
 func (p *parser) isKnown(name string) bool {
+	return p.isGiven(name) || slices.Contains(p.aliases, name)
+}
+
+// canHaveValue is isKnown for a name at its place. A column has no value before it is defined, as in "temp AS temp".
+func (p *parser) canHaveValue(read token) bool {
+	i := slices.Index(p.aliases, read.text)
+	return p.isGiven(read.text) || i >= 0 && p.aliasStarts[i] < read.start
+}
+
+func (p *parser) isGiven(name string) bool {
 	isField := slices.ContainsFunc(p.s.Events, func(e Event) bool { return slices.Contains(e.Fields(p.s.Dialect), name) })
-	return isField || slices.Contains(p.aliases, name) || p.s.Foreach && name == itemName
+	return isField || p.s.Foreach && name == itemName
 }
 
 // narrowTopics takes the topic filter of a dialect 3 statement from its WHERE clause, so that the statement need not run

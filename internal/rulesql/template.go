@@ -120,8 +120,12 @@ func (v Value) enter() Value {
 	if v.Kind() != String {
 		return v
 	}
-	if decoded, ok := v.asJSON(); ok {
-		return decoded
+	decoded, ok := v.asJSON()
+	switch {
+	case !ok:
+		return Value{}
+	case v.IsInvented():
+		return decoded.asInvented()
 	}
-	return Value{}
+	return decoded
 }

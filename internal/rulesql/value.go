@@ -55,7 +55,10 @@ type Member struct {
 type container struct {
 	kind     Kind
 	shallow  bool // it comes from JSON text that is nested at most MaxDecodedDepth levels deep
+	invented bool // see missing.go
+	quoted   bool // see digits.go
 	members  []Member
+	shadowed []Member       // the earlier values of repeated keys, once they have been removed from members
 	size     int            // approximate length of the JSON text
 	repeated bool           // the same key may occur more than once
 	index    map[string]int // position by key; built on demand for a large object
@@ -199,6 +202,23 @@ func (v Value) Members() iter.Seq2[string, Value] {
 	}
 }
 
+// Shadowed iterates over the values of an object that a later field with the same key hides, in the order of the text.
+func (v Value) Shadowed() iter.Seq2[string, Value] {
+	return func(yield func(string, Value) bool) {
+		if v.Len() == 0 { // it also removes the repeated keys
+			return
+		}
+		for _, m := range v.c.shadowed {
+			if m.Value.Kind() == encoded {
+				m.Value = decode(m.Value.s, nil)
+			}
+			if !yield(m.Key, m.Value) {
+				return
+			}
+		}
+	}
+}
+
 // IsShallow reports whether v is an array or object that is known to be nested at most [MaxDecodedDepth] levels deep.
 func (v Value) IsShallow() bool { return v.c != nil && v.c.shallow }
 
@@ -220,7 +240,7 @@ func (v Value) Peek(i int, s *Scratch) Value {
 
 // Clear drops the references of s to decoded text, and its memory if that is large.
 func (s *Scratch) Clear() {
-	s.c.members, s.c.index = recycle(s.c.members), nil
+	s.c.members, s.c.index, s.c.shadowed = recycle(s.c.members), nil, nil
 	clear(s.c.members[:cap(s.c.members)])
 }
 
@@ -281,7 +301,7 @@ func (c *container) deduplicate() {
 			seen = i >= 0
 		}
 		if seen {
-			unique[i] = m
+			c.shadowed, unique[i] = append(c.shadowed, unique[i]), m
 			continue
 		}
 		if c.index != nil {

@@ -60,9 +60,9 @@ type republisher struct {
 	properties     []property
 
 	// The remaining fields are unset in a rule of EMQ or EMQX, which inserts values as they are, and "undefined" for a missing one.
-	checksTopicValues bool
-	document          *sink.Document // replaces payload if that is JSON or XML
-	jsonColumns       string         // see sink.Row.JSON
+	checksValues bool
+	document     *sink.Document // replaces payload if that is JSON or XML
+	jsonColumns  string         // see sink.Row.JSON
 }
 
 type property struct {
@@ -79,7 +79,7 @@ const maxRepublished = 64 << 20
 func newRepublisher(r *rule, a Action) (*republisher, error) {
 	p := &republisher{topic: rulesql.ParseTemplate(a.Topic), payload: rulesql.ParseTemplate(cmp.Or(a.Payload, "${.}"))}
 	if !r.UndefinedAsText {
-		p.checksTopicValues, p.document, p.jsonColumns = true, sink.ParseDocument(a.Payload), r.jsonColumns
+		p.checksValues, p.document, p.jsonColumns = true, sink.ParseDocument(a.Payload), r.jsonColumns
 	}
 	if example := p.topic.Render(rulesql.Row{}); !validTopic(example) {
 		return nil, fmt.Errorf("%.140q is not a valid topic: it must not be empty or contain + or #", a.Topic)
@@ -124,9 +124,9 @@ func staysInTenant(from *engine.Message, to string) bool {
 
 // message builds the message for a row.
 func (p *republisher) message(in *input, row rulesql.Row) (*engine.Message, error) {
-	if p.checksTopicValues {
-		if name := findMissing(p.topic, row); name != "" {
-			return nil, fmt.Errorf("${%s} in the topic has no value", name)
+	if p.checksValues {
+		if err := p.checkMissing(row); err != nil {
+			return nil, err
 		}
 	}
 	payload, err := p.renderPayload(row)
@@ -148,8 +148,28 @@ func (p *republisher) message(in *input, row rulesql.Row) (*engine.Message, erro
 	return m, p.setOptions(m, cmp.Or(in.m, &engine.Message{}), row)
 }
 
+// checkMissing returns an error if the topic or the whole payload would stand for a value that the row lacks. A missing value within a
+// longer payload is tolerated, because a lost alarm is worse than an odd word.
+func (p *republisher) checkMissing(row rulesql.Row) error {
+	for _, part := range p.topic.Parts() {
+		switch v := part.Value(row); {
+		case v.Kind() <= rulesql.Null:
+			return fmt.Errorf("${%s} in the topic has no value", part.Name)
+		case v.IsInvented():
+			return fmt.Errorf("${%s} in the topic is made from a missing value: give that a default with coalesce", part.Name)
+		}
+	}
+	if parts := p.payload.Parts(); len(parts) == 1 && parts[0].Name != "." {
+		v := parts[0].Value(row)
+		if v.Kind() == rulesql.Undefined || v.IsInvented() && v.Str() == "undefined" {
+			return fmt.Errorf("${%s}, which is the whole payload, has no value", parts[0].Name)
+		}
+	}
+	return nil
+}
+
 func (p *republisher) checkTopic(name string, t *rulesql.Template) error {
-	if !p.checksTopicValues {
+	if !p.checksValues {
 		return nil
 	}
 	return sink.CheckTopic(name, t.Parts())

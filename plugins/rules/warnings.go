@@ -84,10 +84,10 @@ func (r *rule) listMistakes() (warnings []string) {
 	if len(s.AbsentEvents) > 0 {
 		warnings = append(warnings, "the rule runs without these events, which Lacewing does not have: "+strings.Join(s.AbsentEvents, ", "))
 	}
-	for _, name := range s.QuotedNames {
-		isField := name == SequenceField || len(r.sources) > 0 && slices.Contains(sourceFields, name)
+	for _, unknown := range s.UnknownNames {
+		isField := unknown.Name == SequenceField || len(r.sources) > 0 && slices.Contains(sourceFields, unknown.Name)
 		if !isField {
-			warnings = append(warnings, shorten(fmt.Sprintf(`"%s" never has a value: double quotes name a field, so write '%[1]s' for a string`, name)))
+			warnings = append(warnings, shorten(r.describeUnknown(unknown)))
 		}
 	}
 	for _, text := range s.Mistakes {
@@ -100,6 +100,19 @@ func (r *rule) listMistakes() (warnings []string) {
 	}
 	warnings = slices.Compact(warnings)
 	return warnings[:min(len(warnings), maxWarnings)]
+}
+
+// describeUnknown says what a name that has no value was probably meant to be.
+func (r *rule) describeUnknown(unknown rulesql.UnknownName) string {
+	s := r.statement
+	hasPayload := slices.ContainsFunc(s.Events, func(e rulesql.Event) bool { return slices.Contains(e.Fields(s.Dialect), "payload") })
+	switch {
+	case unknown.Quoted:
+		return fmt.Sprintf(`"%s" never has a value: double quotes name a field, so write '%[1]s' for a string`, unknown.Name)
+	case hasPayload && unknown.Name != "payload":
+		return fmt.Sprintf("the name %s never has a value: write payload.%[1]s for that field of the payload", unknown.Name)
+	}
+	return fmt.Sprintf("the name %s never has a value: the events of the rule have no such field", unknown.Name)
 }
 
 // SinkWarnings describes, by sink, the placeholders that a rule cannot yield or that the rows queued on this node lack, and

@@ -45,6 +45,9 @@ type checker struct {
 	spend   func(units int)
 	scratch []*rulesql.Scratch // one for each depth that a payload has reached
 	unknown []string           // the keywords that have no meaning
+
+	checksAllValues bool
+	repeats         []repeat // of the value that is being converted, if checksAllValues is set
 }
 
 // ParseJSON compiles a JSON Schema. Without $schema, it follows draft 2020-12.
@@ -178,7 +181,7 @@ func (s *JSON) borrow() (*checker, error) {
 }
 
 func (s *JSON) release(c *checker) {
-	c.spend = nil
+	c.spend, c.repeats = nil, nil
 	for _, scratch := range c.scratch {
 		scratch.Clear()
 	}
@@ -196,7 +199,17 @@ func (*JSON) CheckType(messageType string) error {
 }
 
 // Decode implements rulesql.Schema. A string is JSON text.
-func (s *JSON) Decode(data rulesql.Value, _ string, spend func(int)) (_ rulesql.Value, err error) {
+func (s *JSON) Decode(data rulesql.Value, _ string, spend func(int)) (rulesql.Value, error) {
+	return s.decode(data, false, spend)
+}
+
+// CheckAllValues is for a validation, whose payload goes to other parsers. It also checks the earlier values of a repeated field.
+func (s *JSON) CheckAllValues(data rulesql.Value, spend func(int)) error {
+	_, err := s.decode(data, true, spend)
+	return err
+}
+
+func (s *JSON) decode(data rulesql.Value, checksAllValues bool, spend func(int)) (_ rulesql.Value, err error) {
 	if data.Kind() == rulesql.String {
 		spend(4 * len(data.Str()))
 		if data, err = data.DecodeJSON(); err != nil {
@@ -208,7 +221,7 @@ func (s *JSON) Decode(data rulesql.Value, _ string, spend func(int)) (_ rulesql.
 		return data, err
 	}
 	defer s.release(c)
-	c.spend = spend
+	c.spend, c.checksAllValues = spend, checksAllValues
 	observed := whole // which also enforces the limit on the depth
 	if data.IsShallow() {
 		observed = s.view
@@ -217,7 +230,10 @@ func (s *JSON) Decode(data rulesql.Value, _ string, spend func(int)) (_ rulesql.
 	if err != nil {
 		return data, err
 	}
-	return data, closestCause(c.Validate(instance))
+	if err := c.Validate(instance); err != nil || len(c.repeats) == 0 {
+		return data, closestCause(err)
+	}
+	return data, c.checkRepeats(instance)
 }
 
 // closestCause reduces the tree of a validation's errors to one line, such as "at '/celsius': got string, want number".
@@ -310,6 +326,9 @@ func (c *checker) toMap(v rulesql.Value, observed *view, depth int) (object map[
 		if field := observed.field(v.Key(i)); field != nil {
 			object[v.Key(i)], err = c.childToInstance(v, i, field, depth)
 		}
+	}
+	if err == nil && c.checksAllValues {
+		err = c.collectRepeats(v, object, observed, depth)
 	}
 	return object, err
 }

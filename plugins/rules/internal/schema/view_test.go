@@ -90,11 +90,18 @@ func TestVerdictsEqualThoseForTheWholePayload(t *testing.T) {
 		if err != nil { // it also checks unused definitions
 			continue
 		}
+		unviewed := &JSON{document: s.document, view: whole}
 		for range 30 {
 			payload := g.value(3)
-			got, want := rulesql.Validate(s, []byte(payload), "", false), plain.Validate(decode(payload))
+			_, got := s.Decode(rulesql.StringValue(payload), "", func(int) {})
+			want := plain.Validate(decode(payload))
 			if verdicts[want == nil]++; (got == nil) != (want == nil) {
 				t.Fatalf("schema %s\npayload %s\ngot %v, want %v", source, payload, got, want)
+			}
+			// The library sees only the last value of a repeated field.
+			got, want = rulesql.Validate(s, []byte(payload), "", false), rulesql.Validate(unviewed, []byte(payload), "", false)
+			if (got == nil) != (want == nil) {
+				t.Fatalf("schema %s\npayload %s\nthe validation got %v, want %v", source, payload, got, want)
 			}
 		}
 	}

@@ -1250,7 +1250,7 @@ paths:
       description: >-
         Starts to run the rule's `sink` actions on the recorded messages of a period. Other actions are skipped. Each row
         is queued once, even across a crash or the loss of a node. Rows that the rule has produced from live traffic are
-        not recognized, so choose `until` accordingly. The backfill pauses while a sink's queue is more than half full,
+        not recognized, so by default the period ends at the rule's creation. The backfill pauses while a sink's queue is more than half full,
         and fails if the rule is changed. The response is 409 if the rule is disabled, has no `sink` action or already
         has a running backfill, or unless one stream covers its FROM clause.
       parameters:
@@ -4261,6 +4261,7 @@ components:
         actions: {type: array, items: {$ref: '#/components/schemas/RuleAction'}}
         source: {$ref: '#/components/schemas/RuleOrigin'}
         sources: {type: array, items: {type: string}, description: The topic filters and events of the FROM clause.}
+        created_at: {type: string, format: date-time, description: 'When the rule was created. Absent for a rule of a file, and for one that an earlier release has stored.'}
         counters: {$ref: '#/components/schemas/RuleCounters'}
         rate: {type: number, format: double, description: Matched inputs per second.}
         problem: {type: string, description: Why the rule does not work as it is defined.}
@@ -4280,7 +4281,7 @@ components:
         refused: {type: integer, format: int64, description: Messages that were rejected because there was no room for their rows.}
         actions_succeeded: {type: integer, format: int64, description: 'Rows that were queued, republished or logged.'}
         actions_failed: {type: integer, format: int64}
-        dead_letters: {type: integer, description: The dead letters that the rule has now. It is counted only while the rule stores them., x-go-type-skip-optional-pointer: true}
+        dead_letters: {type: integer, description: The dead letters that the rule has now., x-go-type-skip-optional-pointer: true}
 
     RuleError:
       type: object
@@ -4373,11 +4374,11 @@ components:
 
     BackfillPeriod:
       type: object
-      required: [since, until]
+      required: [since]
       x-read-as: Backfill
       properties:
         since: {type: string, format: date-time}
-        until: {type: string, format: date-time, description: 'The end of the period, exclusive. Messages that are recorded after the start of the backfill are never included.'}
+        until: {type: string, format: date-time, description: 'The end of the period, exclusive. The default is the rule''s `created_at`, and without that it is required. Messages that are recorded after the start of the backfill are never included.', x-go-type-skip-optional-pointer: true, x-omitzero: true}
         offset: {type: integer, format: int64, minimum: 0, description: 'The lowest offset. To resume a failed or canceled backfill, pass its `since`, `until` and `offset`.'}
       example: {since: '2026-12-01T00:00:00Z', until: '2026-12-26T08:00:00Z'}
 

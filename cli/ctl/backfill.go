@@ -36,14 +36,14 @@ func (s *session) backfillCommand() *cobra.Command {
 			}
 			since, until, offset = &b.Since, &b.Until, b.Offset
 		}
-		if (since == nil) != (until == nil) || since == nil && offset != 0 {
-			return errors.New("a backfill needs both --since and --until; end it where the rule's live rows begin, or those are written twice")
+		if since == nil && (until != nil || offset != 0) {
+			return errors.New("a backfill needs --since")
 		}
 		if since != nil {
-			a, err := apiclient.Fetch[api.Backfill](s.Lacewing.StartBackfill(cmd.Context(), name, api.BackfillPeriod{Since: *since, Until: *until, Offset: &offset}))
+			a, err := apiclient.Fetch[api.Backfill](s.Lacewing.StartBackfill(cmd.Context(), name, api.BackfillPeriod{Since: *since, Until: orZero(until), Offset: &offset}))
 			if err != nil || !wait {
 				return s.show(cmd, a.Raw, err, func() error {
-					return s.report(cmd, "started the backfill of rule %s; to watch it, run: lacewing ctl rules backfill %[1]s", name)
+					return s.report(cmd, "started the backfill of rule %s until %v; to watch it, run: lacewing ctl rules backfill %[1]s", name, localTime(&a.Value.Until))
 				})
 			}
 		}

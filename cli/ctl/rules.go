@@ -82,7 +82,7 @@ func (s *session) showRule(cmd *cobra.Command, args []string) error {
 		r, c := a.Value, a.Value.Counters
 		lines := [][2]any{
 			{"name", r.Name}, {"description", orDash(&r.Description)}, {"state", ruleState(r)}, {"problem", orDash(r.Problem)}, {"source", r.Source},
-			{"sql", strings.Join(strings.Split(strings.TrimSpace(r.Sql), "\n"), " ")}, {"dialect", r.Dialect}, {"actions", describeActions(r.Actions)},
+			{"created", localTime(r.CreatedAt)}, {"sql", strings.Join(strings.Split(strings.TrimSpace(r.Sql), "\n"), " ")}, {"dialect", r.Dialect}, {"actions", describeActions(r.Actions)},
 			{"matched", c.Matched}, {"passed", c.Passed}, {"failed", c.Failed}, {"rows", c.Rows}, {"refused", c.Refused},
 			{"actions succeeded", c.ActionsSucceeded}, {"actions failed", c.ActionsFailed},
 			{"dead letters", describeDeadLetters(r)}, {"strings as JSON", orZero(r.StringsAsJson)},

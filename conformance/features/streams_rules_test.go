@@ -71,6 +71,23 @@ func (r *bodyCounter) await(t *testing.T, n int) {
 	})
 }
 
+func TestBackfillEndsWhereTheRuleBegan(t *testing.T) {
+	t.Parallel()
+	const sql = `SELECT payload.n AS n FROM "s/a"`
+	server := newBodyCounter(t)
+	b := nodetest.Start(t, "stream.s.filters=s/#", "sink.web.type=http", "sink.web.url="+server.url, "rule.file.sql="+strings.Replace(sql, "s/a", "s/b", 1), "rule.file.sink=web")
+	p := nodetest.Connect(t, b.Address(), "p")
+	publish(t, p, "s/a", 10, `{"n":%d}`)
+	run(t, b, "created rule", "rules", "add", "r", sql, "--sink", "web")
+	publish(t, p, "s/a", 7, `{"n":%d}`)
+	run(t, b, "updated rule", "rules", "update", "r", "--sink", "web", "--log")
+	b.Restart()
+	run(t, b, "matched 10 failed 0 rows 10", "rules", "backfill", "r", "--since", "1h", "--wait")
+	run(t, b, "matched 17 failed 0 rows 17", "rules", "backfill", "r", "--since", "1h", "--until", "now", "--wait")
+	run(t, b, "has already run on this period", "rules", "backfill", "r", "--since", "now")
+	run(t, b, "the backfill needs until", "rules", "backfill", "file", "--since", "1h")
+}
+
 func TestBackfill(t *testing.T) {
 	t.Parallel()
 	b, server := nodetest.Start(t, "stream.s.filters=s/#"), newBodyCounter(t)
@@ -86,7 +103,7 @@ func TestBackfill(t *testing.T) {
 	run(t, b, "created rule", "rules", "add", "r", sql, "--log")
 	run(t, b, "has no sink action", start...)
 	run(t, b, "updated rule", "rules", "update", "r", "--sink", "web", "--republish", "s/republished")
-	run(t, b, "needs both --since and --until", start[:5]...)
+	run(t, b, "needs --since", "rules", "backfill", "r", "--until", "now")
 	run(t, b, "a backfill of rule r does not exist", start[:3]...)
 
 	// The backfill pauses in the middle of a message's rows, and continues there after a restart.

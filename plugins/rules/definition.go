@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
@@ -31,6 +32,8 @@ type Rule struct {
 	// rejects no message for the sake of its dead letters.
 	DeadLetterLimit int      `json:"dead_letter_limit,omitempty"`
 	Actions         []Action `json:"actions,omitempty"`
+	// Created is when the rule began to run. It is zero for a rule of a file, and for one that an earlier release has stored.
+	Created time.Time `json:"created,omitzero"`
 }
 
 // DefaultDeadLetterLimit is the DeadLetterLimit of a rule that has dead letters by default. A rule on # may fail for most messages.

@@ -3,8 +3,10 @@ package connectors
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -64,10 +66,6 @@ func (s Backfills) deleteBackfill(ctx context.Context, b storedBackfill) error {
 // StartBackfill starts to run the sink actions of a rule on the recorded messages of a period.
 func (s Backfills) StartBackfill(ctx context.Context, name string, period api.BackfillPeriod) (out api.Backfill, err error) {
 	audit.Target(ctx, "rule "+name)
-	q, err := streams.Selection{Since: &period.Since, Until: &period.Until}.Query()
-	if err != nil {
-		return out, err
-	}
 	e, err := s.rules.current(ctx)
 	if err != nil {
 		return out, err
@@ -82,6 +80,15 @@ func (s Backfills) StartBackfill(ctx context.Context, name string, period api.Ba
 		return out, refuse("%s", r.Problem)
 	case len(r.Sinks()) == 0:
 		return out, refuse("rule %s has no sink action, and a backfill skips all other actions", name)
+	}
+	if period.Until.IsZero() {
+		if period.Until, err = defaultUntil(r.Rule, period.Since); err != nil {
+			return out, err
+		}
+	}
+	q, err := streams.Selection{Since: &period.Since, Until: &period.Until}.Query()
+	if err != nil {
+		return out, err
 	}
 	stream, _, err := s.rules.streamOf(r.Rule)
 	if err != nil {
@@ -122,6 +129,17 @@ func (s Backfills) StartBackfill(ctx context.Context, name string, period api.Ba
 		return out, errRunning
 	}
 	return backfillToAPI(stream, b), streams.Translate(stream, err)
+}
+
+// defaultUntil returns the end of a backfill that repeats none of the rule's live rows.
+func defaultUntil(r rules.Rule, since time.Time) (time.Time, error) {
+	switch {
+	case r.Created.IsZero():
+		return time.Time{}, invalid(fmt.Errorf("the creation of rule %s is not recorded, so the backfill needs until: end it where the rule's live rows begin, or those are written twice", r.Name))
+	case !since.Before(r.Created):
+		return time.Time{}, invalid(fmt.Errorf("rule %s was created at %s, so it has already run on this period: to write those rows again, state until", r.Name, r.Created.Format(time.RFC3339)))
+	}
+	return r.Created, nil
 }
 
 // Backfill returns the latest backfill of a rule.

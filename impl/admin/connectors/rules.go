@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -44,6 +46,7 @@ func (s *Rules) PutRule(ctx context.Context, name string, mode PutMode, edit fun
 		return err
 	}
 	store := s.cluster.Store
+	var added rules.Rule // set if the rule is new
 	err = raftstore.Update(ctx, store, raftstore.Row(raftstore.View.Rule, name), func(write context.Context, old *raftstore.Rule) error {
 		if old == nil && mode == Update {
 			return raftstore.ErrNotFound
@@ -53,13 +56,41 @@ func (s *Rules) PutRule(ctx context.Context, name string, mode PutMode, edit fun
 			_ = json.Unmarshal([]byte(old.Definition), &r) // an unreadable rule can still be replaced
 		}
 		r.Name = name
+		created := r.Created
 		if err := edit(&r); err != nil {
 			return err
+		}
+		r.Created, added = created, rules.Rule{}
+		if old == nil && store.RequireLevel(ctx, featurelevel.RuleCreation) == nil {
+			r.Created = time.Now().UTC()
+			added = r
 		}
 		e.Refresh()
 		return s.storeRule(write, e, r, mode == Create)
 	})
-	return s.finish(ctx, what, err)
+	if err = s.finish(ctx, what, err); err == nil && len(added.Sinks()) > 0 {
+		s.correctCreation(ctx, added)
+	}
+	return err
+}
+
+// correctCreation moves the creation of a new rule to the present, now that the nodes run it. A backfill would otherwise miss the messages
+// that a stream has recorded while the rule was being stored.
+func (s *Rules) correctCreation(ctx context.Context, r rules.Rule) {
+	if _, _, err := s.streamOf(r); err != nil {
+		return
+	}
+	store, first, running := s.cluster.Store, r.Created, time.Now().UTC()
+	err := raftstore.Update(ctx, store, raftstore.Row(raftstore.View.Rule, r.Name), func(write context.Context, old *raftstore.Rule) error {
+		var now rules.Rule
+		if old == nil || json.Unmarshal([]byte(old.Definition), &now) != nil || !now.Created.Equal(first) {
+			return raftstore.ErrNotFound
+		}
+		now.Created = running
+		definition, _ := json.Marshal(now) // it was decoded from JSON
+		return store.PutRule(write, raftstore.Rule{Name: old.Name, Definition: string(definition), Sinks: old.Sinks}, false)
+	})
+	_ = s.finish(ctx, "rule "+r.Name, err) // the rule is in effect either way, and its first time is only moments too early
 }
 
 // storeRule checks and writes the result of an edit.
@@ -213,7 +244,7 @@ func ruleToAPI(v raftstore.View, r rules.RuleInfo, stats nodeStats) api.Rule {
 		Name: r.Name, Sql: r.SQL, Dialect: r.Dialect, Enabled: !r.Disabled, Description: r.Description, UndefinedAsText: r.UndefinedAsText,
 		Actions: []api.RuleAction{}, Source: origin(r.FromFile), Sources: r.Sources,
 		StringsAsJson: new(!r.KeepStrings), DeadLetters: &r.DeadLetters, DeadLetterLimit: &r.DeadLetterLimit,
-		Warnings: r.Warnings, Etag: ruleETag(v, r.Rule),
+		CreatedAt: conv.NonZero(r.Created), Warnings: r.Warnings, Etag: ruleETag(v, r.Rule),
 	}
 	for _, a := range r.Actions {
 		action := api.RuleAction{

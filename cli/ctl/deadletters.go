@@ -63,6 +63,9 @@ func (s *session) deadLettersCommand(kind lacewing.ConnectorKind) *cobra.Command
 			if err := s.report(cmd, "dead letters %s: %d", done, r.Value.Count); err != nil {
 				return err
 			}
+			if retry && kind == lacewing.KindSink && r.Value.Count > 0 {
+				printWarnings(cmd, []string{"a retry sends the stored rows unchanged; if their rule was wrong, correct it and run lacewing ctl rules backfill"})
+			}
 			if all && r.Omitted != "" {
 				return errDeadLettersOmitted
 			}
@@ -75,6 +78,9 @@ func (s *session) deadLettersCommand(kind lacewing.ConnectorKind) *cobra.Command
 	about, retry := "Manage the messages that the remote system did not accept", "Move dead letters to the end of the queue"
 	if kind == lacewing.KindRule {
 		about, retry = "Manage the inputs on which a rule's statement has failed", "Run the rule on dead letters again"
+	}
+	if kind == lacewing.KindSink {
+		retry = "Send the stored rows again; for those of a wrong rule, run a backfill"
 	}
 	return group("dead-letters", about, list,
 		remove("retry", retry, "queued", true),

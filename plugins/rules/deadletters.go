@@ -81,7 +81,10 @@ func parsePartialRetry(topic string) *partialRetry {
 // queueOf returns the queue of the named rule. mu is held.
 func (e *Engine) queueOf(name string) *outbox.Queue {
 	if e.queues[name] == nil {
-		e.queues[name] = outbox.OpenLocal(e.env, plugins.QueueName(plugins.KindRule, name), "the rule has failed on some inputs")
+		q := outbox.OpenLocal(e.env, plugins.QueueName(plugins.KindRule, name), "the rule has failed on some inputs")
+		e.queuesMu.Lock()
+		e.queues[name] = q
+		e.queuesMu.Unlock()
 		var restored []engine.Message
 		e.queues[name].Scan(func(x engine.OutboxEntry, _ bool) bool {
 			if x.Topic == deferredTopic {
@@ -93,6 +96,13 @@ func (e *Engine) queueOf(name string) *outbox.Queue {
 			e.deferred.add(e.queues[name], &restored[i])
 		}
 	}
+	return e.queues[name]
+}
+
+// findQueue returns the queue of the named rule, or nil. It does not wait for a change of the rules.
+func (e *Engine) findQueue(name string) *outbox.Queue {
+	e.queuesMu.Lock()
+	defer e.queuesMu.Unlock()
 	return e.queues[name]
 }
 

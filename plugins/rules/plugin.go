@@ -68,6 +68,8 @@ type Engine struct {
 	deferred     deferredMessages
 	eventAlarms  *eventalarm.Set
 
+	queuesMu sync.Mutex // held besides mu to change queues, so that either is enough to read it
+
 	mu      sync.Mutex // guards the fields below, and serializes the changes of current
 	watch   <-chan struct{}
 	trials  map[string]*rule

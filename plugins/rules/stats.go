@@ -127,8 +127,8 @@ func (e *Engine) Stats(name string) map[string]Stats {
 			Matched: s.matched.Load(), Passed: s.passed.Load(), Failed: s.failed.Load(), Rows: s.rows.Load(), Refused: s.refused.Load(),
 			Problem: set.problemOf(r),
 		}
-		if r.queue != nil {
-			queue := r.queue.Describe(e.env.Config)
+		if q := e.findQueue(r.Name); q != nil { // dead letters remain after the rule has stopped keeping new ones
+			queue := q.Describe(e.env.Config)
 			out.DeadLetters, out.DeadLettersDropped = queue.DeadLetters, queue.Dropped
 		}
 		for _, a := range r.actions {

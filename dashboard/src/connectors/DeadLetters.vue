@@ -1,6 +1,6 @@
 <script setup lang="ts">
 // The messages that a connector could not deliver, with the reason. They can be queued again or deleted.
-import { ref, shallowRef } from 'vue'
+import { computed, ref, shallowRef } from 'vue'
 import { lacewing, unwrap, type Schemas } from '../api'
 import { ask, attempt } from '../feedback'
 import { count, fromBase64, moment, plain } from '../format'
@@ -22,12 +22,16 @@ const size = 50
 const path = { kind: props.kind, name: props.name }
 
 const cursors = ref<string[]>([])
-const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/connectors/{kind}/{name}/dead_letters', { params: { path, query: { cursor: cursors.value.at(-1), limit: size } }, signal })), 5, [cursors])
+// Retried messages are in the queue, and may come back. The page cannot tell when they have all been processed.
+const hasRetried = ref(false)
+const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/connectors/{kind}/{name}/dead_letters', { params: { path, query: { cursor: cursors.value.at(-1), limit: size } }, signal })), 2, [cursors])
+const none = computed(() => error.value || (hasRetried.value ? d.none_yet : d.none))
 const opened = shallowRef<Letter>()
 
 async function apply(action: 'retry' | 'delete', letter?: Letter) {
 	const body = letter ? { ids: [letter.id] } : { all: true }
 	const done = await unwrap(lacewing.POST(`/connectors/{kind}/{name}/dead_letters/${action}`, { params: { path }, body }))
+	hasRetried.value = action === 'retry'
 	if (!letter) cursors.value = []
 	await refresh()
 	emit('changed')
@@ -53,12 +57,12 @@ const facts = (l: Letter) =>
 
 <template>
 	<Card flush>
-		<template v-if="titled || data?.total" #head><h2 v-if="titled">{{ t.menu.letters }}</h2> <span v-if="data?.total" class="quiet">{{ d.about }}</span></template>
+		<template v-if="titled || data?.total" #head><h2 v-if="titled">{{ t.menu.letters }}</h2> <span v-if="data?.total" class="quiet">{{ kind === 'sink' ? d.about_rows : d.about }}</span></template>
 		<template v-if="data?.total" #actions>
 			<button type="button" @click="attempt(() => apply('retry'))">{{ d.retry_all }}</button>
 			<button type="button" class="danger" @click="remove()">{{ d.delete_all }}</button>
 		</template>
-		<Table :label="t.connectors.tabs.dead_letters" :columns="columns" :rows="error ? [] : data?.items" :by="(l) => l.id" :none="error || d.none" icon="inbox">
+		<Table :label="t.connectors.tabs.dead_letters" :columns="columns" :rows="error ? [] : data?.items" :by="(l) => l.id" :none="none" icon="inbox">
 			<template #actions="{ row }">
 				<button type="button" class="plain" @click="opened = row">{{ t.common.view }}</button>
 				<button type="button" class="plain" @click="attempt(() => apply('retry', row))">{{ d.retry }}</button>

@@ -18,7 +18,10 @@ const filters = computed(() => (rules.value.every(({ topic }) => topic) ? rules.
 const stored = filters.value
 const typed = ref(stored.join('\n'))
 const typedFilters = () => mergeFilters(splitFilters(typed.value, stored))
-const showFilters = () => (typed.value = filters.value.join('\n'))
+/** An event that is switched off keeps its filters, so that switching it on again does not post all topics. */
+function showFilters() {
+	if (rules.value.length) typed.value = filters.value.join('\n')
+}
 watch(filters, (now) => {
 	if (now.join('\n') !== typedFilters().join('\n')) showFilters()
 })
@@ -32,7 +35,7 @@ function readTyped() {
 
 <template>
 	<div class="stack tight">
-		<Field type="flag" :label="event" :disabled="!can('admin')" :model-value="String(rules.length > 0)" @update:model-value="setRules($event === 'true' ? [undefined] : [])" />
+		<Field type="flag" :label="event" :disabled="!can('admin')" :model-value="String(rules.length > 0)" @update:model-value="$event === 'true' ? readTyped() : setRules([])" />
 		<textarea
 			v-if="/^message|subscribe/.test(event) && rules.length"
 			v-model="typed"

@@ -1,6 +1,7 @@
 // The web hook's rules, which are one JSON setting for each event and topic filter.
 import { parseJson } from '../format'
 import type { Values } from '../settings/entries'
+import { intersect } from '../topics/filters'
 
 export const events = ['client.connected', 'client.disconnected', 'client.subscribe', 'client.unsubscribe', 'session.created', 'session.subscribed', 'session.unsubscribed', 'session.terminated', 'message.publish', 'message.delivered', 'message.acked']
 
@@ -30,4 +31,12 @@ export function withRules(values: Values, event: string, topics: (string | undef
 	entries.push(...topics.map((topic, i): [string, string] => [`${prefix}${event}.${i + 1}`, JSON.stringify({ action, topic })]))
 	if (!entries.some(([key, text]) => isRule(key) && text)) entries.push([`${prefix}${event}.1`, off]) // without any rule, all events are posted
 	return Object.fromEntries(entries)
+}
+
+/** Returns the events, each with its topic filter if it has one, that are posted with the settings `after` and not with `before`. */
+export function addedEvents(before: Values, after: Values): string[] {
+	return events.flatMap((event) => {
+		const isPosted = (filter?: string) => rulesOf(before, event).some(({ topic }) => !topic || intersect(topic, filter || '#') === (filter || '#'))
+		return rulesOf(after, event).filter(({ topic }) => !isPosted(topic)).map(({ topic }) => (topic ? `${event} (${topic})` : event))
+	})
 }

@@ -17,18 +17,28 @@ const r = t.rules
 const sinks = poll(async (signal) => (await unwrap(lacewing.GET('/sinks', { signal }))).items.map(({ name }) => name), 10)
 
 const lacksSink = ({ type, sink }: Action) => type === 'sink' && !sink
-const add = (type: Action['type']) => (actions.value = [...actions.value, { type, sink: type === 'sink' ? sinks.data.value?.[0] : undefined }])
+/** Returns the sinks that no action has, apart from the given one. Two actions with one sink would write each row twice. */
+const freeSinks = (own?: Action) => (sinks.data.value ?? []).filter((name) => name === own?.sink || !actions.value.some(({ sink }) => sink === name))
+function canAdd(type: Action['type']) {
+	if (type === 'sink') return !actions.value.some(lacksSink) && (freeSinks().length > 0 || !sinks.data.value?.length)
+	return !actions.value.some((action) => action.type === type && !action.topic)
+}
+function add(type: Action['type'], click: MouseEvent) {
+	if (click.detail > 1) return // the second half of a double click
+	actions.value = [...actions.value, { type, sink: type === 'sink' ? freeSinks()[0] : undefined }]
+}
 const change = (i: number, field: 'sink' | 'topic' | 'qos' | 'retain' | 'payload', value: string) => (actions.value = actions.value.with(i, { ...actions.value[i]!, [field]: value || undefined }))
 // The first sink may be created in another tab, after its action was added.
-watch(sinks.data, (names) => {
-	if (names?.length && actions.value.some(lacksSink)) actions.value = actions.value.map((action) => (lacksSink(action) ? { ...action, sink: names[0] } : action))
+watch(sinks.data, () => {
+	const [sink] = freeSinks()
+	if (sink && actions.value.some(lacksSink)) actions.value = actions.value.map((action) => (lacksSink(action) ? { ...action, sink } : action))
 })
 </script>
 
 <template>
 	<Card :title="r.actions" flush>
 		<template v-if="!disabled" #actions>
-			<button v-for="type in ['sink', 'republish', 'log'] as const" :key="type" type="button" class="plain" @click="add(type)"><Icon name="plus" />{{ r.types[type] }}</button>
+			<button v-for="type in ['sink', 'republish', 'log'] as const" :key="type" type="button" class="plain" :disabled="!canAdd(type)" @click="add(type, $event)"><Icon name="plus" />{{ r.types[type] }}</button>
 		</template>
 		<Empty v-if="!actions.length" :text="r.no_actions" />
 		<ul v-else class="list rule-actions">
@@ -36,7 +46,7 @@ watch(sinks.data, (names) => {
 				<div class="grow stack tight">
 					<h3>{{ r.types[action.type] }}</h3>
 					<template v-if="action.type === 'sink'">
-						<Field v-if="sinks.data.value?.length" :model-value="action.sink" :label="t.menu.sink" :choices="sinks.data.value" :disabled="disabled" @update:model-value="change(i, 'sink', $event)" />
+						<Field v-if="sinks.data.value?.length" :model-value="action.sink" :label="t.menu.sink" :choices="freeSinks(action)" :disabled="disabled" @update:model-value="change(i, 'sink', $event)" />
 						<p v-else class="quiet">{{ t.sinks.none }} <a :href="to('sink')" target="_blank">{{ t.sinks.new }}</a></p>
 					</template>
 					<template v-else-if="action.type === 'republish'">

@@ -24,14 +24,19 @@ const stream = computed(() => streams.data.value?.items.find(({ filters }) => ru
 const unrecorded = computed(() => !!streams.data.value && !stream.value)
 const obstacle = computed(() => (unrecorded.value ? b.no_stream : !rule.actions.some(({ type }) => type === 'sink') ? b.no_sink : !rule.enabled ? b.disabled : ''))
 
+/** The end is optional if the rule's creation is recorded. The node then uses that time, which is more exact than the field. */
+function periodFields() {
+	const { since, until } = boundsFields({ since: stream.value?.oldest })
+	return { since, until: rule.created_at ? { ...until, value: '', required: false, hint: b.until_about(moment(rule.created_at)) } : { ...until, value: '' } }
+}
 const start = () =>
 	ask({
 		title: b.start_title(rule.name),
 		text: b.start_means,
 		action: b.start,
-		fields: boundsFields({ since: stream.value?.oldest }),
+		fields: periodFields(),
 		async run({ since, until }) {
-			await unwrap(lacewing.POST('/rules/{name}/backfill', { params, body: { since: new Date(since).toISOString(), until: new Date(until).toISOString() } }))
+			await unwrap(lacewing.POST('/rules/{name}/backfill', { params, body: { since: new Date(since).toISOString(), until: until ? new Date(until).toISOString() : undefined } }))
 			await refresh()
 		},
 	})

@@ -9,7 +9,7 @@ import { can } from '../login'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
-import { entryOf, written, type Entry, type Setting, type Values } from './entries'
+import { entryOf, fetchSettings, written, type Entry, type Setting, type Values } from './entries'
 import { findProblem, offerForce, testPlugin } from './plugins'
 import PluginTest from './PluginTest.vue'
 import SettingsForm from './SettingsForm.vue'
@@ -23,6 +23,8 @@ const props = defineProps<{
 	testable?: boolean
 	/** Whether any node runs the plugin. */
 	running?: boolean
+	/** Returns a consequence of a change that the user has to confirm, if it has one. */
+	caution?: (before: Values, after: Values) => string | undefined
 	/** Makes the main button start the plugin after saving, on the nodes that were saved to. */
 	start?: { label: string; run: (node?: string) => Promise<unknown> }
 }>()
@@ -39,11 +41,13 @@ const dropsSamples = computed(() => !props.running && Object.entries(values.valu
 const isSample = ({ key, origin }: Setting) => origin === 'default' && /\.(super|acl)_(query|cmd|req|req\.method)$/.test(key)
 const entries = computed(() => settings.value!.filter(({ key }) => !props.hidden?.test(key)).map((s): Entry => (dropsSamples.value && isSample(s) ? { ...entryOf(s), default: '' } : entryOf(s))))
 
+const valuesOf = (all: Setting[]): Values => Object.fromEntries(all.filter((s) => s.origin !== 'default').map((s) => [s.key, written(s)]))
+
 async function load() {
 	const described = await unwrap(lacewing.GET('/nodes/{node}/settings', { params: { path: { node: props.node } } }))
 	etags = described.etags ?? {}
 	settings.value = described.items.filter((s) => s.plugin === props.plugin)
-	saved.value = Object.fromEntries(settings.value.filter((s) => s.origin !== 'default').map((s) => [s.key, written(s)]))
+	saved.value = valuesOf(settings.value)
 	values.value = { ...saved.value }
 }
 const loading = useTask()
@@ -60,6 +64,8 @@ useDraft(() => edited.value.length > 0)
 
 /** Stores the edited keys, and resolves to false if the user decides against that. */
 async function store() {
+	const caution = props.caution?.(saved.value, values.value)
+	if (caution && !(await ask({ title: t.plugins.confirm_title, text: caution, action: t.common.save, danger: true, run: async () => {} }))) return false
 	const body = { ...change.value, store_all: true, base_etags: Object.fromEntries(edited.value.map((key) => [key, etags[key] ?? ''])) }
 	const send = (force?: boolean) => unwrap(lacewing.PATCH('/plugins/{name}/settings', { params: { path: { name: props.plugin } }, body: { ...body, force } })).then(load)
 	const problem = props.running && props.testable && (await findProblem(props.plugin, change.value))
@@ -78,12 +84,29 @@ const save = (start?: typeof props.start) =>
 	})
 
 const stored = computed(() => settings.value?.some((s) => ['cluster', 'plugin', 'node'].includes(s.origin)))
+/** Returns what the user has to confirm before the nodes return to their files, which can differ. */
+async function cautionForFiles() {
+	if (!props.caution) return undefined
+	const { items } = await unwrap(lacewing.GET('/overrides'))
+	for (const name of new Set(items.map(({ node }) => node))) {
+		const now = valuesOf((await fetchSettings(name)).filter(({ plugin }) => plugin === props.plugin))
+		const after = { ...now }
+		for (const { key, file_value, file_source } of items.filter(({ node }) => node === name)) {
+			if (file_source) after[key] = file_value
+			else delete after[key]
+		}
+		const caution = props.caution(now, after)
+		if (caution) return caution
+	}
+	return undefined
+}
 const useFile = () =>
 	ask({
 		title: t.plugins.to_file_title,
 		text: t.plugins.to_file_means,
 		action: t.plugins.to_file,
 		danger: true,
+		warn: cautionForFiles,
 		run: () => unwrap(lacewing.DELETE('/overrides', { params: { query: { plugin: props.plugin } } })).then(load).then(() => t.common.saved),
 	})
 

@@ -1,8 +1,9 @@
 <script setup lang="ts">
 // One rule with its counters and errors, or without a name in the address, the editor for a new one.
-import { computed, useTemplateRef } from 'vue'
+import { computed, ref, useTemplateRef, watchEffect } from 'vue'
 import { ifMatch, lacewing, orNull, unwrap, type Schemas } from '../api'
 import { cluster } from '../cluster'
+import { pageOf, pollConnectors } from '../connectors/connectors'
 import DeadLetters from '../connectors/DeadLetters.vue'
 import { ask } from '../feedback'
 import { count, moment, plain, rate, sentence } from '../format'
@@ -10,6 +11,7 @@ import { poll } from '../poll'
 import { proceed, route, to } from '../route'
 import RuleForm from '../rules/RuleForm.vue'
 import RuleState from '../rules/RuleState.vue'
+import { isFailing, sinksOf } from '../rules/sinks'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Empty from '../ui/Empty.vue'
@@ -24,6 +26,15 @@ const params = { path: { name } }
 const { data, error, refresh } = poll(async (signal) => (name ? unwrap(lacewing.GET('/rules/{name}', { params, signal })).catch(orNull) : null), 3)
 
 const hasAlert = computed(() => cluster().alerts.data.value?.items.some((alert) => alert.name === `dead_letters.rule/${name}`))
+
+const connectors = pollConnectors(3)
+const sinks = computed(() => (data.value ? sinksOf(data.value, connectors.data.value) : []))
+
+// The list stays once it has appeared, because a retry empties it only until the inputs have failed again.
+const hasHadLetters = ref(false)
+watchEffect(() => {
+	if (data.value?.counters.dead_letters || (data.value !== undefined && hasAlert.value)) hasHadLetters.value = true
+})
 
 // Delete names the version in `data`, so it has to wait for a save that is under way.
 const form = useTemplateRef('form')
@@ -66,11 +77,21 @@ const errors: Column<Schemas['RuleError']>[] = [
 <template>
 	<Page v-if="!name" :title="r.new" :about="t.about.rules" parent="rules"><RuleForm /></Page>
 	<Page v-else :name="name" parent="rules" :error="error">
-		<template #status><RuleState v-if="data" :rule="data" /></template>
+		<template #status><RuleState v-if="data" :rule="data" :sinks="sinks" /></template>
 		<template #actions><button v-if="data?.source === 'api'" type="button" class="danger" :disabled="form?.busy" @click="remove(data)">{{ t.common.delete }}</button></template>
 		<template v-if="data">
 			<Notice v-if="data.problem" tone="critical">{{ sentence(data.problem) }}</Notice>
 			<Notice v-for="warning in data.warnings" :key="warning" tone="warning">{{ sentence(warning) }}</Notice>
+			<template v-for="sink in sinks" :key="sink.name">
+				<Notice v-if="isFailing(sink) || sink.state === 'stopped'" :tone="isFailing(sink) ? 'critical' : 'warning'">
+					{{ isFailing(sink) ? r.sink_fails(sink.name, count(sink.queue)) : r.sink_stopped(sink.name, count(sink.queue)) }} {{ isFailing(sink) && sink.error ? sentence(plain(sink.error)) : '' }}
+					<template #actions><a class="button" :href="pageOf(sink)">{{ r.open_sink }}</a></template>
+				</Notice>
+				<Notice v-if="sink.dead_letters" tone="warning">
+					{{ r.sink_letters(sink.name, count(sink.dead_letters)) }}
+					<template #actions><a class="button" :href="pageOf(sink, 'dead_letters')">{{ r.open_letters }}</a></template>
+				</Notice>
+			</template>
 			<Facts :facts="tiles" tiles />
 			<RuleForm ref="form" :rule="data" @saved="saved" />
 			<Card v-if="data.errors?.length" :title="t.connectors.errors" flush>
@@ -78,6 +99,6 @@ const errors: Column<Schemas['RuleError']>[] = [
 			</Card>
 		</template>
 		<Card v-else flush><Empty :text="data === null ? r.not_defined : t.common.loading" /></Card>
-		<DeadLetters v-if="data?.dead_letters || data !== undefined && hasAlert" kind="rule" :name="name" titled />
+		<DeadLetters v-if="data?.dead_letters || hasHadLetters" kind="rule" :name="name" titled />
 	</Page>
 </template>

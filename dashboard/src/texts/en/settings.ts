@@ -140,6 +140,7 @@ export default {
 		to_file: 'Use the configuration file',
 		to_file_title: 'Discard the saved settings on all nodes?',
 		to_file_means: 'The plugin returns to the values in each node’s configuration file, or to its defaults.',
+		confirm_title: 'Save this change?',
 		save_and_load: 'Save and load',
 		load_on: (name: string, node: string) => `Load ${name} on ${node}?`,
 		load_anyway: 'Load anyway',

@@ -141,6 +141,7 @@ const zh: typeof en = {
 		to_file: '改用配置文件',
 		to_file_title: '在所有节点放弃已保存的设置？',
 		to_file_means: '插件将恢复为各节点配置文件中的值或默认值。',
+		confirm_title: '保存此更改？',
 		save_and_load: '保存并加载',
 		load_on: (name, node) => `在 ${node} 上加载 ${name}？`,
 		load_anyway: '仍然加载',

@@ -1,0 +1,32 @@
+//go:build integration
+
+package console
+
+import (
+	"context"
+	"os/exec"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
+)
+
+func TestDelivery(t *testing.T) {
+	t.Parallel()
+	browser, script := programs(t)
+	url := endpoint(t)
+	n := nodetest.Run(t, node.Options{Settings: map[string]string{
+		"cluster.listen": "off", "plugins.loaded": "management,dashboard,web_hook", "stream.readings.filters": "readings/#",
+		"web.hook.api.url": url, "web.hook.rule.message.publish.1": `{"action":"on_message_publish","topic":"alarms/#"}`,
+		"sink.archive.type": "http", "sink.archive.url": url, "sink.down.type": "http", "sink.down.url": "http://" + testkit.Address(t),
+	}})
+	testkit.Must(t, n.Store().CreateUser(t.Context(), "ada", "a password", ""))
+
+	ctx, cancel := context.WithTimeout(t.Context(), 12*testkit.Timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, script, "delivery.mjs", browser, loadBalancer(t, []*node.Node{n}))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("delivery.mjs: %v\n%s", err, out)
+	}
+}

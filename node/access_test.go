@@ -139,6 +139,42 @@ func TestAccessInCluster(t *testing.T) {
 	})
 }
 
+func TestClientPageShowsWhatADenialKeeps(t *testing.T) {
+	t.Parallel()
+	const rules = `{deny, all, subscribe, ["cmd"]}. {allow, all}.`
+	n := start(t, nil)
+	backend, device := connect(t, n, "backend"), connect(t, n, "device", resumable)
+	device.subscribe(t, "cmd", 1)
+	device.Leave()
+	backend.publish(t, "cmd", 1, false, "queued")
+	wantResponse(t, n, 200, "POST", "/acl/dry_run", object{"text": rules}, "subscriptions:1")
+	wantResponse(t, n, 200, "PUT", "/acl", object{"text": rules})
+	wantResponse(t, n, 200, "POST", "/acl/dry_run", object{"text": rules}, "subscriptions:0")
+
+	device = connect(t, n, "device", resumable)
+	testkit.Eventually(t, "the page shows the kept message", func() bool {
+		return strings.Contains(fmt.Sprint(wantResponse(t, n, 200, "GET", "/clients/device", nil)), "kept:map[messages:1 on_disk:0]")
+	})
+	wantResponse(t, n, 200, "POST", "/acl/rollback", object{"version": 0})
+	device.want(t, "cmd", "queued")
+	if page := fmt.Sprint(wantResponse(t, n, 200, "GET", "/clients/device", nil)); strings.Contains(page, "kept") {
+		t.Errorf("got %s, want no kept messages", page)
+	}
+}
+
+func TestSubscriptionOfAnOfflineClientIsMarkedAsDenied(t *testing.T) {
+	t.Parallel()
+	n := start(t, nil)
+	device := connect(t, n, "device", resumable)
+	device.subscribe(t, "cmd", 1)
+	device.Leave()
+	// The rule for an address means that only the client's return can suspend the subscription.
+	wantResponse(t, n, 200, "PUT", "/acl", object{"text": `{allow, {ipaddr, "10.0.0.1"}, pubsub, ["#"]}. {deny, all}.`})
+	testkit.Eventually(t, "the subscription is marked", func() bool {
+		return strings.Contains(fmt.Sprint(wantResponse(t, n, 200, "GET", "/subscriptions?client_id=device", nil)), "denied:true")
+	})
+}
+
 func TestRulesThatChangeWhileTheNodeIsDown(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -99,8 +99,10 @@ func TestUpgrade(t *testing.T) {
 	pipeline := r.startPipeline(t)
 	access := r.secure(t)
 	heir := r.replaceWithHeir(t)
+	suspended := r.suspendSubscriptions(t)
 	check := func() {
 		access.check()
+		suspended.check()
 		r.checkInherited(t, heir)
 		pipeline.publish()
 		fleet.broadcast(t)
@@ -108,6 +110,7 @@ func TestUpgrade(t *testing.T) {
 	check()
 	r.upgradeAll(t, check)
 	access.check() // one node has lost its disk, and has inherited its settings
+	suspended.allowAgain()
 	pipeline.check()
 	fleet.check(t)
 	r.finish(t)

@@ -291,14 +291,33 @@ func TestConfinementSurvivesAnExport(t *testing.T) {
 	})))
 }
 
-func TestReplacedListIsInEffectAtOnce(t *testing.T) {
+func TestReplacedListsAreInEffectAtOnce(t *testing.T) {
+	onSitesWithUsers(t, func(s site) {
+		const lists = `[{"username": "seller", "rules": [{"permission": "allow", "action": "all", "topic": "new"}]},
+			{"username": "pump", "rules": [{"permission": "allow", "action": "all", "topic": "new"}]}]`
+		file := testkit.WriteFile(s.t, filepath.Join(s.t.TempDir(), "lists.json"), []byte(lists))
+		backend := s.dial(s.near, "external", hello("backend"))
+		for user, command := range map[string][]string{"valve": {"set", "valve", "allow all new"}, "pump": {"import", file}} {
+			s.ctl("added", "users", "add", user, "secret")
+			device := s.dial(s.far, "external", login(user, user, "secret"), "old", "new")
+			s.ctl("stored", append([]string{"acl", "user"}, command...)...)
+			backend.Say("old", 1, "withheld")
+			backend.Say("new", 1, "allowed")
+			device.Want("new", 1, "allowed")
+			testkit.Must(s.t, device.Close())
+		}
+	})
+}
+
+func TestDeletedDenyRulesGiveAccessBackAtOnce(t *testing.T) {
 	onSitesWithUsers(t, func(s site) {
 		s.ctl("added", "users", "add", "pump", "secret")
-		pump, backend := s.dial(s.far, "external", login("pump", "pump", "secret"), "old", "new"), s.dial(s.near, "external", hello("backend"))
-		s.ctl("stored", "acl", "user", "set", "pump", "allow all new")
-		backend.Say("old", 1, "withheld")
-		backend.Say("new", 1, "allowed")
-		pump.Want("new", 1, "allowed")
+		pump, backend := s.dial(s.far, "external", login("pump", "pump", "secret"), "cmd"), s.dial(s.near, "external", hello("backend"))
+		s.ctl("stored", "acl", "user", "set", "pump", "deny subscribe cmd")
+		backend.Say("cmd", 1, "withheld")
+		s.ctl("deleted", "acl", "user", "delete", "pump")
+		backend.Say("cmd", 1, "allowed")
+		pump.Want("cmd", 1, "allowed")
 	})
 }
 

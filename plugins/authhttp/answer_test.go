@@ -304,6 +304,28 @@ func TestErrorsAboutOneClientDoNotLockOutOthers(t *testing.T) {
 	wantLogin(t, b, allow)
 }
 
+func TestChecksThatTimeOutDoNotOpenTheBreaker(t *testing.T) {
+	s := newScript(t)
+	b := plugintest.Start(t, Descriptor(), s.settings("auth.http.max_failures=1", "auth.http.request.timeout=1s")...)
+	b.Connect(plugintest.User("slow", "ann", "secret")).Subscribe("a")
+	var checks atomic.Int32
+	s.set("/acl", func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("clientid") != "slow" {
+			io.WriteString(w, "allow")
+		} else if checks.Add(1) == 1 {
+			<-r.Context().Done()
+		} else {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	})
+	testkit.Must(t, b.Engine.CleanACL("slow", "a"))
+	testkit.Eventually(t, "the check is repeated after its timeout", func() bool {
+		b.Pass(100 * time.Millisecond)
+		wantTopic(t, b, allow)
+		return checks.Load() > 1
+	})
+}
+
 func TestPasswordThatIsNotUTF8(t *testing.T) {
 	s := newScript(t)
 	s.set("/auth", func(w http.ResponseWriter, r *http.Request) {

@@ -83,7 +83,6 @@ func (r *lossRun) secure(t *testing.T) *accessCheck {
 	r.must(t, first.Request("PATCH", "/api/lacewing/v1/plugins/auth_http/settings", map[string]any{"set": map[string]string{
 		"auth.http.auth_req": r.serve(t, http.HandlerFunc(answerLogin)), "auth.http.auth_req.params": "name=%u,secret=%P",
 		"auth.http.super_req": "", "auth.http.acl_req": "", "auth.http.anonymous": "ignore",
-		"auth.http.auth_req.answer": "status", // the choice that the upgrade asks for, in a value that both releases know
 	}}, nil))
 	for _, line := range []string{
 		"config|set|mqtt.acl_nomatch|allow", // the step that the manual gives to users of these plugins

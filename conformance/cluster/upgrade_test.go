@@ -120,6 +120,7 @@ func securedSettings(t *testing.T) map[string]string {
 	settings := pipelineSettings(writeSchema(t))
 	maps.Copy(settings, tenantListeners)
 	maps.Copy(settings, securedListener)
+	settings["auth.http.auth_req.answer"] = "status" // the choice that the upgrade asks for, in a value that both releases know
 	return settings
 }
 

@@ -75,6 +75,12 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	if z.MaxTopicLevels > 0 && levels(en.topic)-c.mounted > z.MaxTopicLevels {
 		return c.rejectTopic(b, p)
 	}
+	if !en.isPortable && !c.acceptsTopic(z, en) {
+		return c.rejectTopic(b, p)
+	}
+	if z.MaxPayloadSize > 0 && len(p.Payload) > z.MaxPayloadSize {
+		return c.rejectPayload(b, p, z)
+	}
 	if z.StrictMode && p.CheckPayload() != nil {
 		return c.reject(b, p, packet.PayloadFormatInvalid)
 	}

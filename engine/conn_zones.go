@@ -34,6 +34,9 @@ func (c *Conn) applyZones(hs *handshake, d *Decision) packet.ReasonCode {
 			return code
 		}
 	}
+	if w := hs.connect.Will; w != nil && !isPortableTopic(w.Topic) {
+		c.reportUnportable(r.ClientID, w.Topic)
+	}
 	return packet.Success
 }
 

@@ -30,8 +30,8 @@ const (
 
 // failureLogs limits the log lines about common failures of clients.
 type failureLogs struct {
-	logins             loglimit.Keyed[netip.Addr]
-	oversized, expired loglimit.Limiter
+	logins                       loglimit.Keyed[netip.Addr]
+	oversized, payloads, expired loglimit.Limiter
 }
 
 func clipName(name string) string {

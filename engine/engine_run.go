@@ -158,6 +158,7 @@ func (e *Engine) advance(now time.Time, timerRounds int) {
 	e.tickAccessAlarms(t)
 	e.readAhead.tick(e, t)
 	e.releaseCommitted()
+	e.unportable.tick(e, t)
 	e.sysTick(t)
 	e.runPumps(maxPumps)
 }

@@ -179,6 +179,7 @@ type Zone struct {
 	ProtectSessions      bool              // like RejectOtherUser, but only for a session whose username was verified
 	Mountpoint           string            // prefix of all topics and filters; %c is the client ID and %u the username
 	StrictMode           bool              // reject violations of the standard that brokers commonly tolerate
+	StrictTopics         bool              // reject the topics of messages and wills that have control characters or noncharacters
 	Lenient              bool              // accept some malformed MQTT 3.x packets; see packet.Connect
 	RefusedLogin         packet.ReasonCode // reason code for every rejected login; 0 uses the authenticator's code
 	IgnoreLoopDeliver    bool              // treat every subscription as No Local
@@ -189,6 +190,7 @@ type Zone struct {
 	HideFigures          bool // report 0 for the sizes and counters in SessionInfo
 
 	MaxPacketSize    int            // bytes per incoming packet, including the fixed header; 0 means MQTT's limit
+	MaxPayloadSize   int            // bytes per payload of a message or will; 0 means no limit
 	MaxClientIDLen   int            // in bytes
 	MaxTopicLevels   int            // levels per topic name or filter; 0 means no limit
 	MaxTopicLen      int            // bytes per topic name or filter; 0 means MQTT's limit
@@ -299,7 +301,7 @@ func (z Zone) Validate() error {
 		{"MaxPacketSize", z.MaxPacketSize, packet.MaxPacket}, {"MaxClientIDLen", z.MaxClientIDLen, packet.MaxString},
 		{"MaxTopicLevels", z.MaxTopicLevels, packet.MaxString}, {"MaxTopicLen", z.MaxTopicLen, packet.MaxString},
 		{"MaxInflight", z.MaxInflight, 65535}, {"MaxAwaitingRel", z.MaxAwaitingRel, 65535},
-		{"MaxSubscriptions", z.MaxSubscriptions, math.MaxInt32},
+		{"MaxSubscriptions", z.MaxSubscriptions, math.MaxInt32}, {"MaxPayloadSize", z.MaxPayloadSize, packet.MaxPacket},
 	} {
 		if n.v < 0 || n.v > n.max {
 			bad(n.name, fmt.Sprintf("must be between 0 and %d", n.max))

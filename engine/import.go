@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
@@ -81,9 +82,10 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 		}
 	}
 	e.indexSubs(s)
+	identified := slices.DeleteFunc(s.subs.all(), func(u *sub) bool { return u.ID == 0 })
 	s.edit(b, func(q sessionEdit) {
 		if done.InUse = q.hasEnded() || !s.isImportedOnly(); !done.InUse { // the client may have connected in the meantime
-			s.importQueue(q, x.Queue)
+			s.importQueue(q, x.Queue, identified)
 			done.Queued = len(x.Queue)
 		}
 	})
@@ -192,8 +194,8 @@ func contentOf(m *Message) content {
 	return content(h.Sum(nil))
 }
 
-// importQueue queues the messages that an earlier import has not queued already.
-func (s *Session) importQueue(q sessionEdit, queue []*Message) {
+// importQueue queues the messages that an earlier import has not queued already. identified has the subscriptions that have an identifier.
+func (s *Session) importQueue(q sessionEdit, queue []*Message, identified []*sub) {
 	queued, before := map[content]int{}, q.status().queued
 	for p := range q.queued {
 		if p.Msg.From == fromImport {
@@ -207,7 +209,13 @@ func (s *Session) importQueue(q sessionEdit, queue []*Message) {
 				continue
 			}
 		}
-		s.queueImported(q, m, fromImport, nil)
+		var ids []uint32 // [MQTT-3.3.4-3] [MQTT-3.3.4-4]
+		for _, u := range identified {
+			if topic.Match(bareFilter(u.Filter), m.Topic) {
+				ids = append(ids, u.ID)
+			}
+		}
+		s.queueImported(q, m, fromImport, ids)
 	}
 	if q.status().queued > before {
 		q.renumber()

@@ -17,6 +17,7 @@ type topicEntry struct {
 	exact      *filterNode // the filter that equals topic, or nil
 	matched    bool
 	sys        bool   // the topic is under $SYS
+	isPortable bool   // the topic is known to have no character that clients may reject; see Conn.acceptsTopic
 	crossed    bool   // the entry is for messages from other nodes
 	matchedBy  uint32 // hookSet.derivers of the Deriver that returned match; 0 if none has
 	match      any

@@ -69,7 +69,7 @@ func bindTCP(address string, o ListenOptions) (fd int, err error) {
 		return bind(syscall.AF_INET, &syscall.SockaddrInet4{Port: int(ap.Port()), Addr: ap.Addr().As4()}, o)
 	}
 	fd, err = bind(syscall.AF_INET6, &syscall.SockaddrInet6{Port: int(ap.Port()), Addr: ap.Addr().As16()}, o)
-	if err != nil && ap.Addr().IsUnspecified() && !errors.Is(err, syscall.EADDRINUSE) {
+	if err != nil && ap.Addr().IsUnspecified() && !o.IPv6Only && !errors.Is(err, syscall.EADDRINUSE) {
 		// On a machine without IPv6, listen on all IPv4 addresses instead.
 		return bind(syscall.AF_INET, &syscall.SockaddrInet4{Port: int(ap.Port())}, o)
 	}
@@ -84,7 +84,7 @@ func bind(family int, sa syscall.Sockaddr, o ListenOptions) (fd int, err error) 
 	err = tuneListening(fd, family != syscall.AF_UNIX, o)
 	if sa, ok := sa.(*syscall.SockaddrInet6); ok && err == nil {
 		v6only := 1
-		if sa.Addr == [16]byte{} {
+		if sa.Addr == [16]byte{} && !o.IPv6Only {
 			v6only = 0
 		}
 		err = os.NewSyscallError("setsockopt", syscall.SetsockoptInt(fd, syscall.IPPROTO_IPV6, syscall.IPV6_V6ONLY, v6only))

@@ -24,6 +24,8 @@ type ListenOptions struct {
 	// Address is in a form that ParseAddress accepts. It cannot change while the listener is open. Changes to other
 	// options apply to future connections.
 	Address string
+	// IPv6Only keeps IPv4 clients from a listener on all IPv6 addresses. It cannot change while the listener is open.
+	IPv6Only bool
 	// Access filters connections by the socket's peer address. Behind a load balancer that is the load balancer's
 	// address, and its PROXY header is trusted only if Access allows it.
 	Access Access
@@ -188,6 +190,8 @@ func (d *Driver) Open(o ListenOptions) (*Listener, error) {
 		listen := listenNet
 		if d.opts.Network != nil {
 			listen = d.opts.Network.Listen
+		} else if host, _, _ := net.SplitHostPort(address); o.IPv6Only && (host == "" || host == "::") && network == "tcp" {
+			network = "tcp6"
 		}
 		if ln.net, err = listen(network, address); err != nil {
 			return nil, fmt.Errorf("listen on %s: %w", address, err)

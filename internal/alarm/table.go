@@ -16,6 +16,12 @@ var (
 		Cause:   "The queue of a session or of an outbox (`$node/outbox/NAME`) is 60% full, or the queue for another node (`$node/...`) is full.",
 		Advice:  "`mqtt.mqueue.high_watermark`, the outbox's `queue.max_len`, `cluster.link.max_queue_bytes`",
 	})
+	UnportableTopic = declare("unportable_topic", Definition{
+		Severity: Warning, Title: "A client uses a topic that other clients reject",
+		Lifetime: time.Hour,
+		Cause:    "Within the last hour, a topic with a control character or a noncharacter was accepted. Subscribers that use libmosquitto fail on it.",
+		Advice:   "Fix the client that the alarm names, or turn on `zone.NAME.strict_topics`",
+	})
 	RetainedLimit = declare("retained_limit", Definition{
 		Severity: Warning, Title: "Retained messages exceed this node's limits",
 		Cause:  "Retained messages from another node exceed this node's limits.",

@@ -105,6 +105,8 @@ func logKeys() []Key {
 		{Name: "log.level", Aliases: []string{"log.console.level"}, Type: Enum, Enum: LogLevels, Default: "warning", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "log.console.level", Datatype: enumWord}},
 			Doc: "Minimum level to log. warning includes alarms, cluster membership changes and failed handshakes. Startup, shutdown and reload messages are logged at every level."},
+		{Name: "log.connections", Type: Flag, Default: "off", Hot: true, Unlisted: true,
+			Doc: "Whether each connection and disconnection of a client is logged, at every log.level. Each minute has at most 20 such lines for a client ID, and 6000 in all."},
 		{Name: "log.format", Type: Enum, Enum: []string{"text", "json"}, Default: "text",
 			Doc: "Format of the log, which is written to standard output."},
 	}
@@ -147,6 +149,8 @@ func listenerKeys() []Key {
 		}
 		keys = append(keys, Key{Name: p + ".require_username", Type: Flag, Default: "off", Unlisted: true, Guards: Logins, Permissive: "false",
 			Doc: "Refuses a client that has no username, before any authentication plugin is called. It does not verify the username."})
+		keys = append(keys, Key{Name: p + ".ipv6_only", Type: Flag, Default: "off", Unlisted: true, Guards: Logins, Permissive: "false",
+			Doc: "Whether a listener on a port alone, or on [::], leaves out IPv4. Another listener can then have the same port on 0.0.0.0."})
 		if k.proto == "ws" || k.proto == "wss" {
 			keys = append(keys, webSocketKeys(p, ".mqtt_path", "/mqtt")...)
 		}
@@ -417,6 +421,10 @@ func zoneKeys() []Key {
 			Doc: "Whether session lists show each session's metrics (queued, in-flight and delivered messages). With off, they are shown as 0."}),
 		inherit("acl_deny_action", "acl_deny_action", Enum, Key{Enum: []string{"ignore", "disconnect"}}),
 		inherit("max_packet_size", "mqtt.max_packet_size", Bytesize, Key{Min: 16, Max: 256<<20 + 4}),
+		z(Key{Name: "max_payload_size", Type: Bytesize, Default: "0", Min: 0, Max: 256 << 20, Unlisted: true, Guards: Nothing,
+			Doc: "Maximum payload of a message or will. A larger message is dropped and counted, and its publisher stays connected. Only an MQTT 5 publisher learns of that, from reason code 0x83. A client with a larger will is refused. 0 means no limit."}),
+		z(Key{Name: "strict_topics", Type: Flag, Default: "off", Unlisted: true, Guards: Nothing,
+			Doc: "Whether a message or will is rejected if its topic has a control character or a Unicode noncharacter. Subscribers that use libmosquitto fail on such a topic. With off, the topic is accepted and raises the alarm unportable_topic."}),
 		inherit("max_clientid_len", "mqtt.max_clientid_len", Integer, Key{Min: 23, Max: 65535}),
 		inherit("max_topic_levels", "mqtt.max_topic_levels", Integer, Key{Min: 0, Max: 4096}),
 		inherit("max_qos_allowed", "mqtt.max_qos_allowed", Integer, Key{Min: 0, Max: 2}),

@@ -94,6 +94,7 @@ type Setting struct {
 	Key, Value string
 	Origin     Origin // OriginFile or OriginEnvironment
 	Source     string
+	IsLiteral  bool   // a text is taken as it is, even if it looks like a mistake in Lacewing's syntax or like a file reference
 	Content    []byte // if it is not nil, the key names a file with this content; see [Config.WriteTranslatedFiles]
 }
 
@@ -126,6 +127,9 @@ func (l *loader) putTranslated(t *Translation, origin Origin) {
 			continue
 		}
 		v, err := parse(tg.key, s.Value, 0)
+		if s.IsLiteral {
+			v, err = parseLiteral(tg.key, s.Value)
+		}
 		if s.Value == "" && tg.key.Type.mayBeEmpty() { // it turns a default off
 			v, err = value{shown: emptyShown(tg.key.Type)}, nil
 		}

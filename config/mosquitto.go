@@ -12,6 +12,8 @@ type Mosquitto struct {
 	LogFile      string // "" for none
 	LogsToOutput bool   // the log also goes to standard output if there is a LogFile
 	PIDFile      string
+	// Reassigned has the places of the options that apply to another listener than in release 0.12.0.
+	Reassigned []string
 }
 
 // Mosquitto returns nil unless the node runs a mosquitto.conf.

@@ -51,7 +51,7 @@ func (c *Config) ReadSecretFiles(literal ...string) (*Config, []error) {
 
 // namesFile reports whether the entry is a secret whose file has not been read yet.
 func (e entry) namesFile() bool {
-	return e.value.reference == "" && isFileReference(e.key, e.value.raw)
+	return e.value.reference == "" && !e.value.isLiteral && isFileReference(e.key, e.value.raw)
 }
 
 func isFileReference(k *Key, text string) bool {

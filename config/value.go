@@ -25,6 +25,7 @@ type value struct {
 	list  []string
 
 	reference string // of a secret that has been read from a file: the text that named the file
+	isLiteral bool   // see parseLiteral
 }
 
 func (v value) text() string { return v.shown }
@@ -66,7 +67,19 @@ func (t Type) mayBeEmpty() bool {
 // parse parses text as a value of k. A duration written as a plain number is read in unit, or is rejected if unit is
 // 0. The error quotes the value, with secrets masked.
 func parse(k *Key, text string, unit time.Duration) (value, error) {
-	text = strings.TrimSpace(text)
+	return parseValue(k, strings.TrimSpace(text), unit, false)
+}
+
+// parseLiteral is like parse for a value that no person has written in Lacewing's syntax. In a text, neither white space, quotes, a
+// comment sign nor the prefix of a file reference has a meaning.
+func parseLiteral(k *Key, text string) (value, error) {
+	if k.Type != String && k.Type != SecretT {
+		return parse(k, text, 0)
+	}
+	return parseValue(k, text, 0, true)
+}
+
+func parseValue(k *Key, text string, unit time.Duration, isLiteral bool) (value, error) {
 	if k.Type != String && k.Type != SecretT {
 		text = unquoted(text) // in text values, quotes are part of the value, as in EMQ
 	}
@@ -78,7 +91,7 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 		}
 		return v, err
 	}
-	v := value{raw: text, shown: text}
+	v := value{raw: text, shown: text, isLiteral: isLiteral}
 	var err error
 	if len(text) > maxValue {
 		return value{}, fmt.Errorf("is longer than %d bytes", maxValue)
@@ -163,11 +176,11 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 	default:
 		err = fmt.Errorf("has the unknown type %q", k.Type)
 	}
-	if err == nil {
+	if err == nil && !isLiteral {
 		err = rejectStrayText(k, text)
 	}
 	if err == nil && k.Check != nil {
-		if err = k.Check(text); err == nil && unquoted(text) != text {
+		if err = k.Check(text); err == nil && !isLiteral && unquoted(text) != text {
 			err = errQuotes
 		}
 	}

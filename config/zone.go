@@ -25,8 +25,10 @@ type Zone struct {
 	EnableStats          bool
 	ACLDisconnect        bool  // acl_deny_action = disconnect
 	MaxPacketSize        int64 // bytes
-	MaxClientIDLen       int   // bytes
-	MaxTopicLevels       int   // 0 is no limit
+	MaxPayloadSize       int64 // bytes; 0 is no limit
+	StrictTopics         bool
+	MaxClientIDLen       int // bytes
+	MaxTopicLevels       int // 0 is no limit
 	MaxQoS               int
 	MaxTopicAlias        int
 	RetainAvailable      bool
@@ -82,6 +84,8 @@ func (c *Config) Zone(name string) Zone {
 		EnableStats:          c.Bool(p + "enable_stats"),
 		ACLDisconnect:        c.String(p+"acl_deny_action") == "disconnect",
 		MaxPacketSize:        c.Bytes(p + "max_packet_size"),
+		MaxPayloadSize:       c.Bytes(p + "max_payload_size"),
+		StrictTopics:         c.Bool(p + "strict_topics"),
 		MaxClientIDLen:       c.Int(p + "max_clientid_len"),
 		MaxTopicLevels:       c.Int(p + "max_topic_levels"),
 		MaxQoS:               c.Int(p + "max_qos_allowed"),
@@ -131,6 +135,7 @@ type Listener struct {
 	Type                 string // tcp, ssl, ws, wss
 	Name                 string // external, internal, ...
 	Address              string // as configured: "8883", "0.0.0.0:1883", "[::1]:0"
+	IPv6Only             bool
 	Acceptors            int
 	MaxConnections       int
 	MaxConnRate          int // connections per second; 0 is no limit
@@ -251,7 +256,7 @@ func (c *Config) Listeners() []Listener {
 			if typ == "ws" || typ == "wss" {
 				l.WebSocket = c.webSocket(p, ".mqtt_path")
 			}
-			l.RequireUsername = c.Bool(p + ".require_username")
+			l.RequireUsername, l.IPv6Only = c.Bool(p+".require_username"), c.Bool(p+".ipv6_only")
 			l.Guards = c.listenerGuards(l)
 			out = append(out, l)
 		}

@@ -257,7 +257,13 @@ func (c *checker) checkListener(key, prefix, network string, l config.Listener) 
 	if c.cfg.IsTiebreaker() { // it opens none, and need not have their files
 		return
 	}
-	c.claimAddress(key, network, l.Address)
+	address := l.Address
+	if port, isWildcard := strings.CutPrefix(strings.TrimPrefix(config.ListenAddress(address), "[::]"), ":"); isWildcard && l.IPv6Only {
+		address = "[::]:" + port
+	} else if isWildcard {
+		address = port
+	}
+	c.claimAddress(key, network, address)
 	err := l.CheckCertLogin()
 	if err == nil && l.TLS != nil {
 		var files transport.TLS

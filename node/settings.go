@@ -93,6 +93,7 @@ func zone(c config.Zone) engine.Zone {
 	z.SkipAuthenticators, z.Authenticators, z.ClientAttributes = !c.EnableAuthn, c.AuthPlugins, c.ClientAttributes
 	z.EnableACL, z.ACLWideFilters = c.EnableACL, c.ACLWideFilters
 	z.EnableBan = c.EnableBan
+	z.StrictTopics, z.MaxPayloadSize = c.StrictTopics, int(c.MaxPayloadSize)
 	z.HideFigures = !c.EnableStats
 	z.ACLDenyAction = engine.DenyIgnore
 	if c.ACLDisconnect {

@@ -100,7 +100,7 @@ func (s *Set) openMQTT(cfg config.Listener, address string) (*mqttListener, erro
 // bind gives l a new socket. The caller holds restartMu.
 func (s *Set) bind(l *mqttListener, opts transport.ListenOptions, address string) (err error) {
 	opts.Address = address
-	s.releaseAddress(address)
+	s.releaseAddress(binding{address, opts.IPv6Only})
 	if l.socket, err = s.o.Driver.Open(opts); err != nil {
 		return openError(l.name, address, err)
 	}

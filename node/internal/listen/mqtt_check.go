@@ -23,7 +23,7 @@ const reservationTime = time.Minute
 // A reservation keeps an address from other programs, including other nodes on this machine, between the check of a change and its
 // application. It accepts no connections.
 type reservation struct {
-	address string
+	address binding
 	socket  *transport.Listener
 	expiry  *time.Timer
 }
@@ -161,22 +161,22 @@ func (s *Set) reserve(cfg config.Listener, wanted map[string]config.Listener) er
 		return fmt.Errorf("listener %s: %s is in use by the listener %s", Name(cfg), cfg.Address, owner)
 	}
 	for name, other := range wanted {
-		if name != Name(cfg) && overlap(other.Address, cfg.Address) {
+		if name != Name(cfg) && overlap(bindingOf(other), bindingOf(cfg)) {
 			return inUseBy(name)
 		}
 	}
-	address := cfg.Address
+	address := bindingOf(cfg)
 	freesPort := func(l *mqttListener) bool {
-		return !l.keepsSocket(wanted[l.name]) && overlap(l.bound.String(), cfg.Address)
+		return !l.keepsSocket(wanted[l.name]) && overlap(binding{l.bound.String(), l.settings.IPv6Only}, address)
 	}
 	if slices.ContainsFunc(s.mqttListeners(), freesPort) { // until then, only the host can be tried
-		address = net.JoinHostPort(config.SpecificHost(cfg.Address), "0")
+		address.text = net.JoinHostPort(config.SpecificHost(cfg.Address), "0")
 	}
 	s.releaseAddress(address)
-	socket, err := s.o.Driver.Open(transport.ListenOptions{Name: Name(cfg), Address: address})
+	socket, err := s.o.Driver.Open(transport.ListenOptions{Name: Name(cfg), Address: address.text, IPv6Only: cfg.IPv6Only})
 	if err != nil {
 		for _, l := range s.Listening() {
-			if overlap(l.Address, address) {
+			if overlap(binding{text: l.Address}, address) {
 				return inUseBy(l.Name)
 			}
 		}
@@ -187,18 +187,29 @@ func (s *Set) reserve(cfg config.Listener, wanted map[string]config.Listener) er
 	return nil
 }
 
-// overlap reports whether two TCP addresses cannot both be bound.
-func overlap(a, b string) bool {
-	hostA, portA := splitAddress(a)
-	hostB, portB := splitAddress(b)
-	return portA == portB && portA != "0" && (includes(hostA, hostB) || includes(hostB, hostA))
+// A binding is the TCP address of a listener.
+type binding struct {
+	text       string
+	isIPv6Only bool
 }
 
-// includes reports whether a socket that is bound to the host outer also gets the connections to inner.
-func includes(outer, inner string) bool {
+func bindingOf(l config.Listener) binding { return binding{l.Address, l.IPv6Only} }
+
+// overlap reports whether two addresses cannot both be bound.
+func overlap(a, b binding) bool {
+	hostA, portA := splitAddress(a.text)
+	hostB, portB := splitAddress(b.text)
+	return portA == portB && portA != "0" && (a.includes(hostB) || b.includes(hostA))
+}
+
+// includes reports whether a socket with the binding also gets the connections to the host inner.
+func (b binding) includes(inner string) bool {
+	outer, _ := splitAddress(b.text)
 	switch outer {
-	case "", "::", inner:
+	case inner:
 		return true
+	case "", "::":
+		return !b.isIPv6Only || inner == "" || strings.Contains(inner, ":")
 	case "0.0.0.0":
 		return !strings.Contains(inner, ":")
 	}
@@ -216,7 +227,7 @@ func (s *Set) Release() {
 }
 
 // releaseAddress frees the reservations that keep an address from being bound. The caller holds restartMu.
-func (s *Set) releaseAddress(address string) {
+func (s *Set) releaseAddress(address binding) {
 	for _, r := range s.reserved {
 		if overlap(r.address, address) {
 			r.release()

@@ -89,7 +89,7 @@ func (l *mqttListener) keepsSocket(next config.Listener) bool {
 	hasSameAddress := config.ListenAddress(next.Address) == config.ListenAddress(was.Address) || next.Address == l.bound.String()
 	// The kernel does not size a socket's buffer again once it has been given a size.
 	freesBuffer := (was.ReceiveBuffer > 0 && next.ReceiveBuffer == 0) || (was.SendBuffer > 0 && next.SendBuffer == 0)
-	return hasSameAddress && !freesBuffer
+	return hasSameAddress && next.IPv6Only == was.IPv6Only && !freesBuffer
 }
 
 // closeChanged closes a listener whose socket cannot take its new settings. The caller holds restartMu.

@@ -17,6 +17,7 @@ func (s *Set) transportOptions(name, key string, l config.Listener) (transport.L
 	o := transport.ListenOptions{
 		Name:          name,
 		Address:       l.Address,
+		IPv6Only:      l.IPv6Only,
 		ProxyProtocol: l.ProxyProtocol,
 		ProxyTimeout:  l.ProxyProtocolTimeout,
 		Access:        allowByDefault(l.Access),

@@ -4,6 +4,7 @@ package authusername
 
 import (
 	"context"
+	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -24,7 +25,7 @@ func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
 		Name:        Kind,
 		Description: "EMQ X Authentication with Username/Password",
-		Keys: append(table.Keys(), config.Key{
+		Keys: append(slices.Concat(table.Keys(), limitKeys), config.Key{
 			Name: "auth.user.trust_certificates", Type: config.Flag, Default: "off", Plugin: Kind,
 			Doc: "Whether a client whose username is the common name or subject of its verified certificate may skip this plugin's password check. Such a client is passed to the next plugin, and finally to allow_anonymous of its zone.",
 		}),
@@ -40,11 +41,12 @@ type authUsername struct {
 // Start registers the password check and the SCRAM method.
 func (a *authUsername) Start(ctx context.Context, env plugins.Env) error {
 	a.TrustCertificates = env.Config.Bool("auth.user.trust_certificates")
-	a.FileUser = env.FileUser
+	limits := readLimits(env.Config)
+	a.FileUser, a.Restrict = env.FileUser, limits.apply
 	if err := a.Plugin.Start(ctx, env); err != nil {
 		return err
 	}
-	a.remove = env.Engine.AddAuthMethod(Method, scram{env.Store})
+	a.remove = env.Engine.AddAuthMethod(Method, scram{env.Store, limits})
 	return nil
 }
 

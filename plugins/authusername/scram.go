@@ -19,7 +19,10 @@ import (
 const Method = "SCRAM-SHA-256"
 
 // scram is the server side of SCRAM-SHA-256 (RFC 5802, RFC 7677), without channel binding.
-type scram struct{ store *raftstore.Store }
+type scram struct {
+	store  *raftstore.Store
+	limits limits
+}
 
 // Owner implements engine.OwnedMethod.
 func (scram) Owner() string { return Kind }
@@ -31,7 +34,7 @@ func (scram) Proof(string) (engine.Proof, bool) {
 
 // Begin implements engine.AuthMethod.
 func (s scram) Begin(r *engine.ConnectRequest) engine.AuthExchange {
-	e := &exchange{store: s.store, connect: r.Username, hasConnect: r.HasUsername, tenant: r.Tenant}
+	e := &exchange{store: s.store, connect: r.Username, hasConnect: r.HasUsername, tenant: r.Tenant, clientID: r.ClientID, limits: s.limits}
 	server, _ := xdgscram.SHA256.NewServer(e.lookUp) // it never fails
 	e.conversation = server.NewConversation()
 	return e
@@ -44,6 +47,8 @@ type exchange struct {
 	connect    string // the username in CONNECT; if present, it must match the SCRAM username
 	hasConnect bool
 	tenant     string // of the listener
+	clientID   string
+	limits     limits
 
 	conversation *xdgscram.ServerConversation
 	user         string
@@ -71,7 +76,7 @@ func (e *exchange) Step(_ context.Context, data []byte) engine.AuthStep {
 		return failed
 	case !e.conversation.Done():
 		return engine.AuthStep{Code: packet.ContinueAuthentication, Data: []byte(answer)}
-	case !e.conversation.Valid() || !e.known:
+	case !e.conversation.Valid() || !e.known, !e.limits.allowsClientID(e.user, e.clientID):
 		return failed
 	}
 	return engine.AuthStep{

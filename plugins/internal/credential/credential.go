@@ -59,6 +59,8 @@ type Plugin struct {
 	TrustCertificates bool
 	// FileUser is [plugins.Env.FileUser], or nil.
 	FileUser func(name string) (raftstore.Credential, bool)
+	// Restrict, if it is not nil, has the last word about each login.
+	Restrict func(*engine.ConnectRequest, engine.Decision) engine.Decision
 
 	store       *raftstore.Store
 	log         *slog.Logger

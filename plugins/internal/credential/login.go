@@ -61,6 +61,9 @@ func (p *Plugin) decide(r *engine.ConnectRequest, mayBlock bool) (d engine.Decis
 	if d.Result == engine.Deny && p.TrustCertificates && provesUsername(r.PeerCert, r.Username) {
 		d = engine.Decision{Result: engine.Ignore}
 	}
+	if p.Restrict != nil {
+		d = p.Restrict(r, d)
+	}
 	return d, known
 }
 

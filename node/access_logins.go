@@ -161,7 +161,7 @@ func (n *Node) checkWill(c *engine.ClientInfo, mayHaveAccount bool) bool {
 	client := raftstore.Subject{ClientID: c.ClientID, Username: c.Username, FoldClientID: c.FoldClientID, FoldUsername: c.FoldUsername, Addr: c.Peer.Addr()}
 	view, now, connectedAt := n.meta.View(), n.banTime(), c.ConnectedAt.Add(n.clockCorrection())
 	isRetired := view.IsRetired("auth_username", c.Username, connectedAt, now) || view.IsRetired("auth_clientid", c.ClientID, connectedAt, now)
-	if mayHaveAccount && isRetired {
+	if mayHaveAccount && (isRetired || n.isRemovedUser(c.Username)) {
 		return false
 	}
 	return !view.DropsWill(client, now)

@@ -159,7 +159,7 @@ func (n *Node) awaitsDatabase() bool {
 
 // checkEMQX5 reports the settings of EMQX 5 that the node does not apply. During the start, it closes a node that has to import first.
 func (n *Node) checkEMQX5() {
-	if !isClosed(n.configured) && (n.awaitsDatabase() || n.replacement.isNew && len(n.startupData().Bootstrap) > 0) {
+	if !isClosed(n.configured) && (n.awaitsDatabase() && n.startupData().HasRecords() || n.replacement.isNew && len(n.startupData().Bootstrap) > 0) {
 		n.gate.Set(gate.Unmigrated, errImporting)
 	}
 	summary := ""

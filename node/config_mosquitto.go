@@ -1,12 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -27,7 +29,28 @@ func (n *Node) applyPasswordFile(ctx context.Context, previous *config.Config) e
 	if m.HasPasswords && !previous.Mosquitto().HasPasswords {
 		n.conf.passwordsSince.Store(new(time.Now()))
 	}
+	n.noteRemovedUsers(previous)
 	return n.engine.RecheckLogins(context.WithoutCancel(ctx))
+}
+
+// noteRemovedUsers records the users that a reload has removed from the password file. previous is the configuration before that reload.
+func (n *Node) noteRemovedUsers(previous *config.Config) {
+	before, _ := previous.Translation().Data.(*imports.StartupData)
+	for name := range cmp.Or(before, &noStartupData).FileUsers {
+		if _, exists := n.findFileUser(name); !exists {
+			n.conf.removedUsers.Store(name, nil)
+		}
+	}
+}
+
+// isRemovedUser reports whether a reload has removed a user from the password file, and no user of that name exists now.
+func (n *Node) isRemovedUser(name string) bool {
+	if _, wasRemoved := n.conf.removedUsers.Load(name); !wasRemoved {
+		return false
+	}
+	_, isInFile := n.findFileUser(name)
+	_, isStored := n.meta.View().Credential("auth_username", name)
+	return !isInFile && !isStored
 }
 
 // predatesPasswordFile reports whether a client has sent its username before a reload added the password file, so that nothing has verified it.

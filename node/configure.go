@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,6 +41,7 @@ type configState struct {
 	loadID string
 
 	passwordsSince atomic.Pointer[time.Time] // when a reload has added a password file, or nil
+	removedUsers   sync.Map                  // its keys are the users that a reload has removed from that file
 
 	hasImported atomic.Bool // this process has applied the settings and plugins of an import
 

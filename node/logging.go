@@ -7,10 +7,12 @@ import (
 	"log/slog"
 	"math"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/logbuf"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // levels maps the values of log.level to slog levels. slog defines only four of them.
@@ -27,6 +29,9 @@ type logging struct {
 	always *slog.Logger   // ignores log.level; for the start, the shutdown and security warnings
 	buffer *logbuf.Writer // nil if the program has supplied its own logger
 	file   *logFile       // nil unless the node runs a mosquitto.conf
+
+	logsConnections atomic.Bool
+	connections     loglimit.Keyed[string] // by client ID
 }
 
 func newLogging(o Options) *logging {
@@ -111,7 +116,10 @@ func (l *logging) dropped() int64 {
 	return l.buffer.Dropped()
 }
 
-func (l *logging) configure(cfg *config.Config) { l.level.Set(levels[cfg.String("log.level")]) }
+func (l *logging) configure(cfg *config.Config) {
+	l.level.Set(levels[cfg.String("log.level")])
+	l.logsConnections.Store(cfg.Bool("log.connections"))
+}
 
 // leveled filters a handler by a level that can change at run time.
 type leveled struct {

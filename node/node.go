@@ -252,6 +252,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.startEngine(ctx, memoryLimit); err != nil {
 		return err
 	}
+	n.logging.followConnections(n.engine)
 	n.memory = host.NewMemoryGuard(n.engine, n.memoryLimit.Apply)
 	n.startStoreLimit(background, cfg)
 	n.reportRejected(rejected)

@@ -34,6 +34,9 @@ type StartupData struct {
 // HasDatabase reports whether the node has found a database, readable or not.
 func (s *StartupData) HasDatabase() bool { return s.isShared() || s.Own != nil }
 
+// HasRecords reports whether clients must wait for the import of that database.
+func (s *StartupData) HasRecords() bool { return s.isShared() || len(s.Own) > 0 }
+
 // isShared reports whether the database has records for the whole cluster.
 func (s *StartupData) isShared() bool { return s.Database != nil || s.Unreadable != nil }
 

@@ -19,7 +19,7 @@ func TestSettings(t *testing.T) {
 			listener.tcp.external=1 listener.tcp.mosquitto2=[::1]:2 listener.tcp.mosquitto2.mountpoint=a/ listener.tcp.mosquitto2.zone=mosquitto2
 			zone.mosquitto2.max_qos_allowed=1 zone.mosquitto2.max_mqueue_len=0 listener.ws.external=3`, ""},
 		{"limits", "persistent_client_expiration 2m;max_packet_size 900;message_size_limit 100;max_queued_bytes 7",
-			"zone.external.session_expiry_interval=60d mqtt.max_packet_size=900 mqtt.session.max_queue_bytes=7", ""},
+			"zone.external.session_expiry_interval=60d mqtt.max_packet_size=900 zone.external.max_payload_size=100 zone.external.strict_topics=on mqtt.session.max_queue_bytes=7", ""},
 		{"certificates", tls + "capath cas;require_certificate true;use_identity_as_username true;tls_version tlsv1.2", `listener.ssl.external=8883
 			listener.ssl.external.fail_if_no_peer_cert=on listener.ssl.external.peer_cert_as_username=cn listener.ssl.external.peer_cert_login=on zone.mosquitto1.allow_anonymous=
 			mqtt.allow_anonymous=false listener.ssl.external.tls_versions=tlsv1.3,tlsv1.2`, ""},
@@ -82,8 +82,8 @@ func TestCopiedTree(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inv := read(t, tree(t, files{
 				at.conf + "mosquitto.conf":    "persistence true\npersistence_location " + at.dataWas + "\ninclude_dir " + at.was + "conf.d",
-				at.conf + "conf.d/a.conf":     "listener 8883\npassword_file " + at.was + "passwd",
-				at.conf + "conf.d/B.conf":     "certfile " + at.was + "certs/pem\nkeyfile certs/pem",
+				at.conf + "conf.d/a.conf":     "password_file " + at.was + "passwd",
+				at.conf + "conf.d/B.conf":     "listener 8883\ncertfile " + at.was + "certs/pem\nkeyfile certs/pem",
 				at.conf + "conf.d/c.conf.old": "allow_anonymous true",
 				at.conf + "certs/pem":         somePEM,
 				at.conf + "passwd":            sample(t, "passwd"),

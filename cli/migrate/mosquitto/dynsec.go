@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
+	"strconv"
 
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
 )
@@ -66,7 +68,7 @@ func (r *reader) dynsec(file, text string) error {
 	}
 	roles := r.roles(file, &f)
 	r.policy.hasControl = true
-	r.left(inventory.Rules, "$CONTROL/#", 1, "the commands of dynamic security are not served, so acl.conf denies these topics",
+	r.left(inventory.Rules, "$CONTROL/#", 1, "the commands of dynamic security are not served, so mosquitto_ctrl and management pages cannot change clients or roles; acl.conf denies these topics",
 		"if a program manages clients through $CONTROL, have it use /api/lacewing/v1/device_users and /api/lacewing/v1/acl/user of the REST API")
 	ofGroup, groupsOf := map[string][]dynsecLink{}, map[string][]dynsecLink{}
 	for _, g := range f.Groups {
@@ -108,8 +110,9 @@ func (r *reader) dynsecUser(file string, c dynsecClient) {
 	case why != "":
 		r.left(inventory.Users, r.rowName(fmt.Sprintf("%s: %.64q", file, c.Username)), 1, why, "unless the user logs in by certificate, add it with lacewing ctl users add")
 	case c.ClientID != "":
-		r.open(inventory.Users, file, inventory.Changed, "the user is bound to a client ID; with another ID it cannot publish or subscribe, but it can connect",
-			"set zone.external.session_user_mismatch = reject, so that it cannot take over other users' sessions")
+		r.bindings++
+		r.inv.Settings["auth.user.binding."+strconv.Itoa(r.bindings)] = url.PathEscape(c.Username) + " " + url.PathEscape(c.ClientID)
+		r.whole(inventory.Users, file, 1, "")
 	default:
 		r.whole(inventory.Users, file, 1, "")
 	}

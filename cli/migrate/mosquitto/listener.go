@@ -19,7 +19,19 @@ type listener struct {
 	conflicting bool // it has other users or rules than the ones that are migrated
 }
 
-func (l *listener) label() string { return trim("listener " + l.port + " " + l.host) }
+func (l *listener) label() string {
+	return trim("listener " + l.port + " " + cmp.Or(l.host, l.word("socket_domain")))
+}
+
+// place returns the file and line that open the listener, or "".
+func (l *listener) place() string {
+	for _, o := range l.section {
+		if o.name == "listener" || opensDefault(o) {
+			return o.place
+		}
+	}
+	return ""
+}
 
 func (l *listener) tls() bool { return l.value("certfile") != "" || l.value("psk_hint") != "" }
 
@@ -62,8 +74,16 @@ func (l *listener) kind() string {
 	return "tcp"
 }
 
+// address returns the address in Lacewing's syntax, or "" if the host has none in the family that socket_domain names.
 func (l *listener) address() string {
 	switch domain := l.word("socket_domain"); {
+	case l.host != "" && domain != "" && net.ParseIP(l.host) == nil:
+		if a, err := net.ResolveIPAddr(strings.Replace(domain, "ipv", "ip", 1), l.host); err == nil {
+			return net.JoinHostPort(a.String(), l.port)
+		}
+		return ""
+	case l.host != "" && domain != "" && strings.Contains(l.host, ":") != (domain == "ipv6"):
+		return ""
 	case l.host != "":
 		return net.JoinHostPort(l.host, l.port)
 	case domain == "ipv4":
@@ -88,8 +108,8 @@ func (l *listener) reasonToDisable() (why, todo, option string) {
 		return "it requires TLS or a client certificate, but does not terminate TLS itself", "enforce that requirement in the proxy", "require_certificate"
 	case l.identity() != "" && !l.flag("require_certificate", false):
 		return "it takes usernames from certificates, but require_certificate is not set", "decide whether it should require client certificates", ""
-	case strings.Contains(l.value("mount_point"), "%"), strings.ContainsAny(l.value("mount_point"), "+#"):
-		return "%, + and # have a special meaning in a mountpoint", "choose another mountpoint", "mount_point"
+	case strings.Contains(l.value("mount_point"), "${"), strings.ContainsAny(l.value("mount_point"), "%+#"):
+		return "%, ${, + and # have a special meaning in a mountpoint", "choose another mountpoint", "mount_point"
 	}
 	return "", "", ""
 }
@@ -106,19 +126,32 @@ func (r *reader) listeners() (zones []string) {
 			"for mosquitto 1.x, add the lines listener 1883 and allow_anonymous true to a copy of the configuration")
 	}
 	zones = []string{"external"}
+	taken := map[string]*listener{}
 	for i, l := range r.conf.listeners {
-		kind := l.kind()
+		kind, address := l.kind(), l.address()
 		if kind == "" {
 			r.left(inventory.Settings, l.label(), 1, "only MQTT over TCP, TLS and WebSocket is migrated", "move its clients to another listener")
 			continue
 		}
+		if address == "" {
+			r.missing(inventory.Settings, l.label(), 1, "its host has no address in the family that socket_domain names", "check these lines")
+			continue
+		}
+		if other := taken[address]; other != nil {
+			r.missing(inventory.Settings, l.place()+": "+l.label(), 1, "the listener at "+other.place()+" has the same address", "remove one of the two")
+			continue
+		}
+		taken[address] = l
 		name := r.listenerName(i)
 		key := "listener." + kind + ".external"
-		if !r.isMain(l) {
+		if !r.isMain(l) || r.inv.Settings[key] != "" { // socket_domain can give two listeners of one host name different addresses
 			key = "listener." + kind + "." + name
 		}
-		if !r.put(l.label(), key, l.address()) {
+		if !r.put(l.label(), key, address) {
 			continue
+		}
+		if host, _, _ := net.SplitHostPort(address); net.IPv6unspecified.Equal(net.ParseIP(host)) {
+			r.put(l.label(), key+".ipv6_only", "on")
 		}
 		r.listener(l, key)
 		if r.zone(l, name, anonymous) {
@@ -198,7 +231,10 @@ func (r *reader) listener(l *listener, key string) {
 		r.headerSize(key)
 	}
 	r.set("mount_point", key+".mountpoint", l.value("mount_point"))
-	if n := l.word("max_connections"); strings.HasPrefix(n, "-") {
+	if l.flag("use_username_as_clientid", false) {
+		r.set("use_username_as_clientid", key+".require_username", "on")
+	}
+	if n := l.word("max_connections"); strings.HasPrefix(n, "-") || n != "" && strings.Trim(n, "0") == "" {
 		r.setApproximate("max_connections", key+".max_connections", "1024000", "Lacewing always has a connection limit")
 	} else {
 		r.set("max_connections", key+".max_connections", n)

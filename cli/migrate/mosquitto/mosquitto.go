@@ -48,6 +48,7 @@ type reader struct {
 
 	conf      conf
 	names     map[string]bool // every username in the password files; true if the user is migrated
+	bindings  int             // users that dynamic security binds to a client ID
 	policy    *policy         // nil if there are no access rules
 	bridgeIDs map[string]bool // client IDs of the local sessions of mosquitto's own bridges
 }
@@ -90,6 +91,9 @@ func (r *reader) readBroker(name, text string) {
 
 // translate reads all files that the parsed configuration refers to, and fills the inventory.
 func (r *reader) translate() {
+	for _, m := range r.conf.misplaced {
+		r.missing(inventory.Settings, m.place+": "+m.name, 1, m.why, "")
+	}
 	r.security()
 	r.bridges()
 	r.persistence()
@@ -115,6 +119,7 @@ func (r *reader) readStandalone(name, text string, f format) error {
 	if f != formatACL {
 		r.inv.Plugins = []string{authPlugin}
 		r.inv.Settings["mqtt.allow_anonymous"] = "false"
+		r.set("empty passwords", "auth.user.empty_password", "refuse")
 		r.changed(inventory.Settings, "allow_anonymous", 1, "assumed to be false, so that unknown usernames are rejected as in mosquitto", "")
 	}
 	r.restrictInternalZone()

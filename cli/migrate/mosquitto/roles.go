@@ -54,6 +54,10 @@ func (r *reader) role(file string, d dynsecRole, patterns bool) role {
 	slices.SortStableFunc(d.ACLs, func(a, b dynsecACL) int { return cmp.Compare(b.Priority, a.Priority) })
 	for _, a := range d.ACLs {
 		e := entry{allow: a.Allow, filter: a.Topic, pattern: patterns && slices.ContainsFunc(strings.Split(a.Topic, "/"), isPlaceholder)}
+		if !patterns && slices.ContainsFunc(strings.Split(a.Topic, "/"), isPlaceholder) {
+			r.changed(inventory.Rules, file, 1, "%c and %u are no placeholders, because the file looks like one of mosquitto 2.0; "+
+				`if it is for 2.1, add the field "changeIndex": 1`, "")
+		}
 		switch kind := strings.ToLower(a.ACLType); {
 		case !validFilter(a.Topic):
 			r.policy.partial = r.policy.partial || !a.Allow

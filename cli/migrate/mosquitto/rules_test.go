@@ -68,7 +68,7 @@ func TestWebSocketListenerServesAnyPath(t *testing.T) {
 func TestDynsecUsers(t *testing.T) {
 	inv := read(t, "testdata", "dynamic-security.json")
 	equal(t, "users", len(inv.Users), 2)
-	equal(t, "bound", counted(inv, inventory.Users, inventory.Changed, "bound"), 1)
+	equal(t, "bound", len(strings.Fields(inv.Settings["auth.user.binding.1"])), 2)
 	equal(t, "disabled", counted(inv, inventory.Users, inventory.Left, "disabled"), 1)
 }
 

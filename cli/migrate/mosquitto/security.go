@@ -87,6 +87,7 @@ func (r *reader) enablePasswordAuth() {
 		return
 	}
 	r.usePasswords()
+	r.set("empty passwords", "auth.user.empty_password", "refuse")
 	if slices.ContainsFunc(r.conf.listeners, func(l *listener) bool { return l.anonymous }) {
 		r.set("allow_anonymous", "auth.user.anonymous", "ignore")
 	} else {
@@ -127,7 +128,13 @@ func (r *reader) resolveAuth() {
 				l.addPlugin(plugins[i])
 			}
 		}
-		l.anonymous = l.flag("listener_allow_anonymous", s.flag("allow_anonymous", c.localOnly && !l.hasLogins())) && !l.unknown
+		l.anonymous = s.flag("allow_anonymous", c.localOnly && !l.hasLogins())
+		for _, o := range l.section { // with per_listener_settings, both options set the same value
+			if o.name == "allow_anonymous" || o.name == "listener_allow_anonymous" {
+				l.anonymous = section{o}.flag(o.name, false)
+			}
+		}
+		l.anonymous = l.anonymous && !l.unknown
 		if !l.anonymous && !l.hasLogins() && l.identity() == "" {
 			r.changed(inventory.Settings, "logins at "+l.label(), 1, "the listener has neither passwords nor allow_anonymous true, so anonymous clients are rejected, as in mosquitto 2.0 and later",
 				"if mosquitto 1.x accepted all clients, add allow_anonymous true and run the plan again")

@@ -16,11 +16,15 @@ func (r *reader) put(name, key, value string) bool {
 	if value == "" {
 		return false
 	}
-	set := []string{key + "=" + value}
-	if levels := strings.Split(key, "."); levels[0] == "listener" && len(levels) > 3 {
-		set = append(set, strings.Join(levels[:3], ".")+"=off")
+	o := config.LoadOptions{Set: []string{key + "=" + value}} // a migration writes the value in Lacewing's syntax
+	if r.start != nil {
+		literal := config.Setting{Key: key, Value: value, Origin: config.OriginFile, IsLiteral: true}
+		o = config.LoadOptions{Translation: &config.Translation{Settings: []config.Setting{literal}, Mosquitto: &config.Mosquitto{}}}
 	}
-	if _, err := config.Load(r.table, config.LoadOptions{Set: set}); err != nil {
+	if levels := strings.Split(key, "."); levels[0] == "listener" && len(levels) > 3 {
+		o.Set = append(o.Set, strings.Join(levels[:3], ".")+"=off")
+	}
+	if _, err := config.Load(r.table, o); err != nil {
 		// The error is not shown, because it may quote a secret.
 		r.mistake(name, "the value is not valid for "+key, "set that key by hand")
 		return false
@@ -90,6 +94,10 @@ func (r *reader) limits(zones []string) {
 		if r.grantsWideFilters() {
 			r.set("acl_file", key+"acl_wide_filters", "on")
 		}
+		r.set("topics without control characters", key+"strict_topics", "on")
+		if size := min(r.limit("message_size_limit", 0), packet.MaxRemaining); size > 0 {
+			r.set("message_size_limit", key+"max_payload_size", strconv.Itoa(size))
+		}
 		r.set("max_inflight_messages", key+"max_inflight", strconv.Itoa(inflight))
 		if g.word("max_queued_messages") != "" {
 			r.setApproximate("max_queued_messages", key+"max_mqueue_len", strconv.Itoa(queue),
@@ -104,16 +112,11 @@ func (r *reader) limits(zones []string) {
 
 func (r *reader) packetSize() {
 	const key = "mqtt.max_packet_size"
-	size, payload := min(r.limit("max_packet_size", 0), packet.MaxPacket), min(r.limit("message_size_limit", 0), packet.MaxPacket)
-	switch {
-	case payload > 0:
-		r.setApproximate("message_size_limit", key, strconv.Itoa(min(payload+packet.MaxString, cmp.Or(size, packet.MaxPacket))),
-			"the limit applies to the whole packet and has 64 KB more for the topic, and a client that exceeds it is disconnected")
-	case size > 0:
+	if size := min(r.limit("max_packet_size", 0), packet.MaxPacket); size > 0 {
 		r.set("max_packet_size", key, strconv.Itoa(size))
-	default:
-		r.setApproximate("max_packet_size", key, "256MB", "effectively unlimited, as in mosquitto 2.0 and earlier (2.1 defaults to 2 MB)")
+		return
 	}
+	r.setApproximate("max_packet_size", key, "256MB", "effectively unlimited, as in mosquitto 2.0 and earlier (2.1 defaults to 2 MB)")
 }
 
 // onOff returns a boolean option as "true" or "false", or "" if it is not set.
@@ -131,11 +134,13 @@ func seconds(number string) string {
 	return number + "s"
 }
 
-// expiration converts a period in weeks, months or years to days.
+// expiration converts a period in weeks, months or years to days. One of more than a century never ends.
 func expiration(s string) string {
-	for unit, days := range map[string]int{"w": 7, "m": 30, "y": 365} {
+	for unit, days := range map[string]int{"d": 1, "w": 7, "m": 30, "y": 365} {
 		number, ok := strings.CutSuffix(s, unit)
-		if n, err := strconv.Atoi(number); ok && err == nil {
+		if n, err := strconv.Atoi(number); ok && err == nil && n > 100*365/days {
+			return "0s"
+		} else if ok && err == nil {
 			return strconv.Itoa(n*days) + "d"
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -61,8 +62,16 @@ func (d *Deployment) parse(table *config.Table) (r *reader, err error) {
 	r.conf.finish()
 	if r.conf.localOnly {
 		r.conf.first.port = cmp.Or(d.Port, r.conf.first.port)
+		if hasIPv6Loopback() && r.conf.first.word("socket_domain") == "" {
+			r.conf.listeners = append(r.conf.listeners, &listener{section: r.conf.first.section, port: r.conf.first.port, host: "::1"})
+		}
 	}
 	return r, nil
+}
+
+func hasIPv6Loopback() bool {
+	addresses, _ := net.InterfaceAddrs() // without them, only IPv4 is served
+	return slices.ContainsFunc(addresses, func(a net.Addr) bool { return strings.HasPrefix(a.String(), "::1/") })
 }
 
 // readConf reads a configuration file. mosquitto reads those before it drops its privileges, so a node may be unable to read one again.
@@ -145,12 +154,17 @@ func (d *Deployment) Prepare(table *config.Table, o config.LoadOptions) (_ confi
 	r, err := d.parse(table)
 	s := r.start
 	s.own, _ = config.LoadValid(table, o) // the final load reports the errors
-	s.Main, s.Mosquitto, o.Translation = d.File, &config.Mosquitto{}, &s.Translation
+	s.Main, s.Mosquitto, o.Translation = d.File, &config.Mosquitto{Reassigned: slices.Compact(r.conf.reassigned)}, &s.Translation
 	if err == nil && d.hadListeners && r.conf.localOnly { // more often a failed copy than an intent to admit all local clients
 		err = &config.Fault{Source: d.File, Reason: "the configuration no longer has a listener; if that is intended, restart the node"}
 	}
 	if err != nil {
 		s.Faults = append(s.Faults, err)
+	}
+	for _, m := range r.conf.misplaced {
+		r.fault(m.place, m.name, m.why)
+	}
+	if len(s.Faults) > 0 { // further errors would only follow from these
 		return o, r.inv, false
 	}
 	d.hadListeners = !r.conf.localOnly
@@ -201,9 +215,12 @@ func (r *reader) takeOverDatabase(name string) {
 
 // translateLog translates the destinations and the level of the log.
 func (r *reader) translateLog() {
-	m, level := r.start.Mosquitto, ""
-	for _, o := range r.conf.global.all("log_type") {
-		switch word, _ := cutWord(o.value); {
+	m, level, types := r.start.Mosquitto, "", r.conf.global.all("log_type")
+	hasNotices := len(types) == 0 // mosquitto logs connections with the type notice
+	for _, o := range types {
+		word, _ := cutWord(o.value)
+		hasNotices = hasNotices || word == "notice" || word == "all"
+		switch {
 		case word == "error" || word == "none":
 			level = cmp.Or(level, "error")
 		case word != "warning":
@@ -212,6 +229,7 @@ func (r *reader) translateLog() {
 			level = "warning"
 		}
 	}
+	isSilent := r.start.LogLevel == "none"
 	for _, o := range r.conf.global.all("log_dest") {
 		switch kind, name := cutWord(o.value); kind {
 		case "file":
@@ -219,10 +237,14 @@ func (r *reader) translateLog() {
 		case "stdout", "stderr":
 			m.LogsToOutput = true
 		default:
+			isSilent = isSilent || kind == "none"
 			r.left(inventory.Settings, o.place, 1, "the log goes only to standard output or to a file", "")
 		}
 	}
 	r.put("log_type", "log.level", cmp.Or(r.start.LogLevel, level))
+	if r.conf.global.flag("connection_messages", true) && (hasNotices || r.start.LogLevel == "info") && !isSilent {
+		r.put("connection_messages", "log.connections", "on")
+	}
 }
 
 // closeOwnPorts turns off what mosquitto does not have, unless the node's own settings have the secret that protects it.
@@ -252,7 +274,7 @@ func (r *reader) collectSettings() {
 	s.Mosquitto.HasPasswords = slices.Contains(inv.Plugins, authPlugin)
 	add := func(key, value string, content []byte) {
 		source := cmp.Or(r.placeOf(s.options[key]), "default of mosquitto")
-		s.Settings = append(s.Settings, config.Setting{Key: key, Value: value, Content: content, Origin: config.OriginFile, Source: source})
+		s.Settings = append(s.Settings, config.Setting{Key: key, Value: value, Content: content, Origin: config.OriginFile, Source: source, IsLiteral: true})
 	}
 	for _, key := range slices.Sorted(maps.Keys(inv.Settings)) {
 		add(key, inv.Settings[key], nil)
@@ -275,9 +297,10 @@ func (r *reader) placeOf(name string) string {
 			continue
 		}
 		_, _, option := l.reasonToDisable()
-		for _, o := range slices.Concat(l.all(option), l.all("listener"), l.all("port")) {
+		for _, o := range l.all(option) {
 			return o.place
 		}
+		return l.place()
 	}
 	for _, o := range slices.Backward(r.conf.options) {
 		if name != "" && (name == o.name || name == o.value || name == o.name+" "+o.value || strings.HasPrefix(o.name, "plugin") && name == filepath.Base(o.value)) {

@@ -37,6 +37,14 @@ func TestStartRefuses(t *testing.T) {
 		{"foreign plugin", "listener 1;plugin /lib/auth.so", nil, "mosquitto.conf:2: auth.so", ""},
 		{"bad flag", "listener 1;require_certificate yes", nil, "mosquitto.conf:2: require_certificate: expected true or false", ""},
 		{"file of no listener", "acl_file acl;per_listener_settings true;listener 1", nil, "mosquitto.conf:1: acl_file", ""},
+		{"option that the releases give to different listeners", "listener 1;port 2;require_certificate true", nil,
+			"mosquitto.conf:3: require_certificate: mosquitto 2.0 gives it to the listener at etc/mosquitto.conf:1", ""},
+		{"security option without a listener in its file", "per_listener_settings true;listener 1;password_file passwd;include_dir d",
+			files{"d/a.conf": "allow_anonymous true"}, "d/a.conf:1: allow_anonymous: no listener line precedes it", ""},
+		{"settings per listener turned off again", "per_listener_settings true;per_listener_settings false", nil, "mosquitto.conf:2: per_listener_settings", ""},
+		{"option of another file's bridge", "connection b;address h;include_dir d", files{"d/a.conf": "bridge_cafile pem"}, "d/a.conf:1: bridge_cafile", ""},
+		{"one address twice", "listener 1 0.0.0.0;listener 1;socket_domain ipv4", nil, "the listener at etc/mosquitto.conf:1 has the same address", "etc/mosquitto.conf:2:_listener_1_ipv4"},
+		{"host of the other family", "listener 1 127.0.0.1;socket_domain ipv6", nil, "mosquitto.conf:1: listener 1 127.0.0.1", "listener_1_127.0.0.1"},
 		{"misspelled option", "acl_fle acl", nil, "mosquitto.conf:1: not an option", "etc/mosquitto.conf:1"},
 		{"restriction", "include_dir d", files{"d/a.conf": "\nclientid_prefixes a"}, "d/a.conf:2: clientid_prefixes", "clientid_prefixes"},
 		{"check of retained messages", "acl_file acl;check_retain_source true", nil, "mosquitto.conf:2: check_retain_source", "check_retain_source"},
@@ -79,6 +87,50 @@ func TestStartOpensOnlyWhatIsStated(t *testing.T) {
 				key, value, _ := strings.Cut(pair, "=")
 				equal(t, key, cfg.Text(key), value)
 			}
+		})
+	}
+}
+
+func TestStartTranslates(t *testing.T) {
+	const tls = "listener 1;certfile pem;keyfile pem;"
+	for _, c := range []struct{ name, conf, want string }{
+		{"each file has its own listener", "listener 1;include_dir d;max_connections 9",
+			"listener.tcp.port1.max_connections=9 listener.tcp.external=3 listener.tcp.external.max_connections=5 listener.tcp.port2.max_connections=102400"},
+		{"default listener without port", "max_connections 5;listener 2", "listener.tcp.external=1883 listener.tcp.port2=2"},
+		{"default values open no listener", "max_connections -1;listener 2", "listener.tcp.external=2"},
+		{"two families", "listener 1;socket_domain ipv4;listener 1;socket_domain ipv6",
+			"listener.tcp.external=0.0.0.0:1 listener.tcp.mosquitto2=[::]:1 listener.tcp.mosquitto2.ipv6_only=true"},
+		{"quotes", `listener 1;mount_point "a"`, `listener.tcp.external.mountpoint="a"`},
+		{"no limits", "listener 1;max_connections 0;persistent_client_expiration 999y", "listener.tcp.external.max_connections=1024000 zone.external.session_expiry_interval=0"},
+		{"unused capath", tls + "capath none", "listener.ssl.external=1"},
+		{"capath beside cafile", tls + "cafile pem;capath d;require_certificate true", "listener.ssl.external.fail_if_no_peer_cert=true"},
+		{"connections by default", "", "log.connections=true"},
+		{"connections turned off", "connection_messages false", "log.connections=false"},
+		{"no notices", "log_type error", "log.connections=false"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			cfg, err := load(t, c.conf, files{"d/1.conf": "listener 2", "d/2.conf": "max_connections 5\nport 3"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for pair := range strings.FieldsSeq(c.want) {
+				key, value, _ := strings.Cut(pair, "=")
+				equal(t, key, cfg.Text(key), value)
+			}
+		})
+	}
+}
+
+func TestStartTakesPasswordsLiterally(t *testing.T) {
+	for _, password := range []string{`""`, `'a'`, "a #b", "file:///none", `"http://a" # b`} {
+		t.Run(password, func(t *testing.T) {
+			cfg, err := load(t, "connection b;address h;topic t;remote_username u;remote_password "+password, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			cfg, faults := cfg.ReadSecretFiles()
+			equal(t, "faults", faults, nil)
+			equal(t, "password", cfg.Secret("bridge.b.password").Reveal(), password)
 		})
 	}
 }

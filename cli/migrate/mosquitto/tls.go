@@ -4,18 +4,33 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 )
 
+// defaultCiphers are the suites of OpenSSL's default that Go has. Go prefers those with forward secrecy, whatever their order.
+const defaultCiphers = "ECDHE-ECDSA-AES128-GCM-SHA256,ECDHE-RSA-AES128-GCM-SHA256,ECDHE-ECDSA-AES256-GCM-SHA384,ECDHE-RSA-AES256-GCM-SHA384," +
+	"ECDHE-ECDSA-CHACHA20-POLY1305,ECDHE-RSA-CHACHA20-POLY1305,ECDHE-ECDSA-AES128-SHA,ECDHE-RSA-AES128-SHA,ECDHE-ECDSA-AES256-SHA,ECDHE-RSA-AES256-SHA," +
+	"ECDHE-ECDSA-AES128-SHA256,ECDHE-RSA-AES128-SHA256,AES128-GCM-SHA256,AES256-GCM-SHA384,AES128-SHA256,AES128-SHA,AES256-SHA"
+
 // listenerTLS translates a listener's TLS options, and reports whether all required files were found.
 func (r *reader) listenerTLS(l *listener, key string) bool {
-	r.tls(l.section, "", key)
-	has := func(name string) bool { return r.inv.Files[key+name] != nil }
 	required := l.flag("require_certificate", false)
+	s := l.section
+	if !required { // nothing looks into the directory
+		s.value("capath")
+		s = slices.DeleteFunc(slices.Clone(s), func(o *option) bool { return o.name == "capath" })
+	}
+	r.tls(s, "", key)
+	if version := s.word("tls_version"); s.value("ciphers") == "" && version != "tlsv1.1" && version != "tlsv1" { // Lacewing's default has them for those
+		r.set("cipher suites for old devices", key+".ciphers", defaultCiphers)
+	}
+	has := func(name string) bool { return r.inv.Files[key+name] != nil }
 	if required {
 		r.set("require_certificate", key+".verify", "verify_peer")
 		r.inv.Settings[key+".fail_if_no_peer_cert"] = "on"
@@ -48,6 +63,10 @@ func (r *reader) tls(s section, prefix, key string) {
 		read := readPEM
 		if f[0] == "capath" {
 			read = readCAPath
+			if _, err := read(r.locate(name)); err != nil && r.inv.Files[key] != nil {
+				r.left(inventory.Certificates, name, 1, "it adds no CA to "+prefix+"cafile: "+config.FileError(err).Error(), "")
+				continue
+			}
 		}
 		r.importPEM(name, key, read)
 	}
@@ -116,16 +135,18 @@ func readCAPath(dir string) (all []byte, err error) {
 		return nil, err
 	}
 	for _, f := range files {
-		if hashed, _ := filepath.Match("????????.[0-9]", f.Name()); hashed { // the pattern is valid
-			data, err := readPEM(filepath.Join(dir, f.Name()))
-			if err != nil {
-				return nil, err
-			}
+		if isHashName(f.Name()) {
+			data, _ := readPEM(filepath.Join(dir, f.Name())) // OpenSSL opens a file only for a certificate of that CA, which it then rejects
 			all = append(all, data...)
 		}
 	}
 	if all == nil {
-		return nil, errors.New("the directory contains no certificates with hash names; run openssl rehash on it")
+		return nil, errors.New("the directory contains no readable certificates with hash names; run openssl rehash on it")
 	}
 	return all, nil
+}
+
+func isHashName(name string) bool {
+	matches, _ := filepath.Match("????????.[0-9]", name) // the pattern is valid
+	return matches
 }

@@ -1,0 +1,46 @@
+package upgrade
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+)
+
+// reassignedLoss is the word of compat.accept_losses that answers checkReassignedOptions.
+const reassignedLoss = "listener_options"
+
+// checkReassignedOptions prevents the start if release 0.12.0 gave an option of a mosquitto.conf to another listener than mosquitto does.
+func checkReassignedOptions(a Access) error {
+	m := a.Config.Mosquitto()
+	if m == nil || len(m.Reassigned) == 0 || slices.Contains(a.Config.List(config.AcceptLossesKey), reassignedLoss) {
+		return nil
+	}
+	return fmt.Errorf("the options at %s now apply to the default listener, as in mosquitto, so another listener can lose them and a new port can open. "+
+		"Move each below the line of its listener, in the same file. If they are meant for the default listener, add %s to LACEWING_COMPAT__ACCEPT_LOSSES",
+		strings.Join(m.Reassigned, ", "), reassignedLoss)
+}
+
+// checkNarrowedListeners prevents the start if a listener of a mosquitto.conf now refuses a whole kind of client that release 0.12.0 served.
+func checkNarrowedListeners(a Access) (err error) {
+	if a.Config.Mosquitto() == nil {
+		return nil
+	}
+	translated := a.Config.TranslatedValues()
+	ask := func(key, clients string) {
+		if slices.ContainsFunc(translated, func(v config.Value) bool { return v.Key == key }) {
+			err = errors.Join(err, fmt.Errorf("the listener now refuses %s, as mosquitto does. Set %s=on to confirm that, or off to keep serving them", clients, variableOf(key)))
+		}
+	}
+	for _, l := range a.Config.Listeners() {
+		if l.IPv6Only {
+			ask(l.Key()+".ipv6_only", "IPv4 clients on "+l.Address)
+		}
+		if l.RequireUsername && !l.PeerCertLogin && a.Config.Zone(l.Zone).Anonymous == config.AllAnonymous {
+			ask(l.Key()+".require_username", "clients without a username on "+l.Address)
+		}
+	}
+	return err
+}

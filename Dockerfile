@@ -51,10 +51,10 @@ RUN addgroup -S -g 1883 mosquitto && adduser -S -D -H -u 1883 -G mosquitto mosqu
     apk add --no-cache ca-certificates tzdata mosquitto mosquitto-clients && ln -sf /usr/local/bin/lacewing /usr/sbin/mosquitto
 COPY --from=build /out/lacewing /usr/local/bin/lacewing
 COPY packaging/mosquitto/docker-entrypoint.sh /
+COPY packaging/mosquitto/mosquitto.conf /mosquitto/config/
 COPY LICENSE NOTICE /usr/share/doc/lacewing/
 # Unlike mosquitto, a node always needs its data directory, so a new volume is writable for any user ID.
 RUN mkdir -p /mosquitto/config /mosquitto/log && mkdir -m 1777 /mosquitto/data && chmod 755 /docker-entrypoint.sh && \
-    echo '# Without a listener, only clients in the container can connect.' >/mosquitto/config/mosquitto.conf && \
     printf 'listener 1883\nallow_anonymous true\n' >/mosquitto-no-auth.conf && chown -R 1883:1883 /mosquitto
 VOLUME ["/mosquitto/data", "/mosquitto/log"]
 EXPOSE 1883

@@ -58,7 +58,7 @@ Exit codes: 0 valid; 2 invalid command line; 3 invalid configuration, ACL file o
 			if err := s.takeFile(cmd, args); err != nil {
 				return err
 			}
-			if err := s.detectMosquitto(); err != nil {
+			if err := s.detectMosquitto(true); err != nil {
 				return err
 			}
 			cfg, err := node.Check(cmd.Context(), s.prepare(node.Table()), cmd.ErrOrStderr())
@@ -148,7 +148,7 @@ type configFlags struct {
 
 // detectMosquitto decides whether the node runs a mosquitto.conf, and then changes to the user that mosquitto would run as. A reload
 // does not decide again, so a damaged file cannot bring other defaults.
-func (s *configFlags) detectMosquitto() error {
+func (s *configFlags) detectMosquitto(isCheck bool) error {
 	user := "mosquitto"
 	if s.deployment == nil {
 		if !mosquitto.IsConf(s.file) {
@@ -160,7 +160,7 @@ func (s *configFlags) detectMosquitto() error {
 	if user = cmp.Or(s.deployment.User(), user); user == "" {
 		return nil
 	}
-	if err := dropPrivileges(user); err != nil {
+	if err := dropPrivileges(user, func(o owner) { s.preparePaths(o, isCheck) }); err != nil {
 		return &node.StartError{What: "cannot drop the privileges of root", Err: err, Code: node.ExitConfig}
 	}
 	return nil

@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/mosquitto"
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -82,4 +86,31 @@ func writePIDFile(path string) (remove func(), err error) {
 		return nil, &node.StartError{What: "cannot write the pid_file", Err: err, Code: node.ExitConfig}
 	}
 	return func() { _ = os.Remove(path) }, nil // the next start replaces it
+}
+
+// takeOverVariable names a directory below which a node that starts as root may change the owner of the files that it needs. The entry
+// script of the image sets it.
+const takeOverVariable = "LACEWING_CHOWN_BELOW"
+
+// owner has the IDs with which a node runs.
+type owner struct{ uid, gid int }
+
+// preparePaths does as root what o may be unable to do. After an error, the node says which path it cannot use.
+func (s *configFlags) preparePaths(o owner, isCheck bool) {
+	own, _ := config.LoadValid(node.Table(), config.LoadOptions{Environ: os.Environ(), Set: s.options().Set}) // the start reports the errors
+	dir := own.String("node.data_dir")
+	if !own.IsSet("node.data_dir") {
+		dir = cmp.Or(s.deployment.DataDir(), dir)
+	}
+	dir, _ = filepath.Abs(dir)
+	switch _, err := os.Lstat(dir); {
+	case !errors.Is(err, fs.ErrNotExist):
+	case isCheck: // a start would create it, so the check assumes a new one that o can create
+		s.dataDir = filepath.Join(os.TempDir(), "lacewing-"+rand.Text())
+	case os.MkdirAll(filepath.Dir(dir), 0o755) == nil && os.Mkdir(dir, 0o700) == nil:
+		_ = os.Lchown(dir, o.uid, o.gid)
+	}
+	if tree := os.Getenv(takeOverVariable); tree != "" {
+		o.takeOver(tree, append(s.deployment.Needs(), mosquitto.Need{Path: dir, Access: mosquitto.MayRead | mosquitto.MayWrite | mosquitto.MaySearch}))
+	}
 }

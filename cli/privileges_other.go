@@ -2,9 +2,15 @@
 
 package cli
 
-import "syscall"
+import (
+	"syscall"
+
+	"github.com/lacewing-mqtt/lacewing/cli/migrate/mosquitto"
+)
 
 func newSession() *syscall.SysProcAttr { return nil }
 
 // dropPrivileges does nothing, because mosquitto ignores the option user on these systems.
-func dropPrivileges(string) error { return nil }
+func dropPrivileges(string, func(owner)) error { return nil }
+
+func (owner) takeOver(string, []mosquitto.Need) {}

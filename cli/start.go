@@ -48,8 +48,9 @@ func detachOutput(root *cobra.Command) *logbuf.Writer {
 
 func (s *starter) run(cmd *cobra.Command, _ []string) error {
 	stderr := detachOutput(cmd.Root())
+	ignoreLogSignal()
 	cmd.Root().ResetCommands() // a running node would keep them, with their flags and help texts
-	if err := s.detectMosquitto(); err != nil {
+	if err := s.detectMosquitto(false); err != nil {
 		return err
 	}
 	load := func() (*config.Config, error) {

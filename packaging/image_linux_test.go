@@ -313,4 +313,26 @@ func TestMosquittoImage(t *testing.T) {
 	c.mustExec("mosquitto_pub -h 127.0.0.1 -u second -P secret -t t -n")
 	c.mustExec("grep -q started /mosquitto/log/log")
 	c.stop()
+
+	// The node finds the paths that belong to root: a relative one behind a link, and a data directory outside the volume.
+	script = testkit.WriteFile(t, filepath.Join(t.TempDir(), "entry.sh"), []byte(`#!/bin/sh -e
+		cd /mosquitto
+		mkdir -m 700 archive live && mkdir db && mosquitto_passwd -b -c archive/passwd first secret
+		chmod 600 archive/passwd && ln -s ../archive/passwd live/passwd
+		sed -i 's|#password_file|password_file mosquitto/live/passwd|; s|#listener|listener 1883|; s|#persistence_location|persistence_location /mosquitto/db/|' config/mosquitto.conf
+		cd /
+		/docker-entrypoint.sh mosquitto -c /mosquitto/config/mosquitto.conf --test-config
+		test ! -e /mosquitto/db/lacewing
+		exec /docker-entrypoint.sh mosquitto -c /mosquitto/config/mosquitto.conf`))
+	testkit.Must(t, os.Chmod(script, 0o755))
+	c = e.launch(t, "mosquitto", "-v "+script+":/entry.sh --entrypoint /entry.sh IMAGE")
+	c.awaitLog("Lacewing started.*data_dir=/mosquitto/db/lacewing")
+	c.mustExec("mosquitto_pub -h 127.0.0.1 -u first -P secret -t t -n")
+	c.stop()
+
+	data := t.TempDir() // it belongs to root, and no script changes that
+	testkit.Must(t, os.Chmod(data, 0o755))
+	c = run("-v " + data + ":/mosquitto/data --entrypoint /usr/sbin/mosquitto IMAGE -c /mosquitto-no-auth.conf")
+	c.carryMessage()
+	c.stop()
 }

@@ -174,6 +174,9 @@ func (c *Config) resolve(tg target) entry {
 	if as, ok := k.Compat[c.release()]; ok {
 		text, named = as, true
 	}
+	if as, ok := k.OriginalFor[tg.instance]; ok && c.HasOriginalDefaults() {
+		text, named = as, true
+	}
 	if !named && k.Inherit != "" {
 		in, _ := c.lookup(k.Inherit)
 		return entry{key: k, value: in.value, origin: in.origin, source: in.source, isTranslated: in.isTranslated}
@@ -198,14 +201,10 @@ func (c *Config) resolve(tg target) entry {
 
 // pluginConfigured reports whether any key of k's plugin is set, which disables a Sole default: an operator who
 // configures a plugin and omits such a key wants it off. The variables of EMQ's container images do not count, because
-// they only edit single lines of the file in the image. They do count for a secret, because the secrets in that file
-// are public.
+// they only edit single lines of the file in the image.
 func (c *Config) pluginConfigured(k *Key) bool {
-	if k.Unless != nil {
-		return slices.ContainsFunc(k.Unless, func(name string) bool { return c.set[name].value.raw != "" })
-	}
 	for _, e := range c.set {
-		if e.key.Plugin == k.Plugin && !e.isKept && (k.Type == SecretT || !e.fromImageVariable()) {
+		if e.key.Plugin == k.Plugin && !e.isKept && !e.key.KeepsSamples && !e.fromImageVariable() {
 			return true
 		}
 	}
@@ -430,7 +429,7 @@ func Diff(from, to *Config) []Change {
 		for _, name := range names {
 			a, _ := from.lookup(name)
 			b, _ := to.lookup(name)
-			if a.value.differsFrom(b.value) || a.isSampleSecret() != b.isSampleSecret() {
+			if a.value.differsFrom(b.value) {
 				change := Change{Key: name, Old: a.shown(), New: b.shown(), Hot: k.Hot}
 				if k.Auto != "" && b.value.raw == auto {
 					change.New = auto
@@ -440,11 +439,6 @@ func Diff(from, to *Config) []Change {
 		}
 	}
 	return out
-}
-
-// isSampleSecret reports whether e is a default secret, which is valid for fewer clients than the same value if an operator has chosen it.
-func (e entry) isSampleSecret() bool {
-	return e.key.Type == SecretT && e.key.Sole && e.value.raw != "" && e.origin == OriginDefault
 }
 
 func (e entry) equal(x entry) bool {

@@ -160,7 +160,7 @@ func TestBroughtAlong(t *testing.T) {
 		t.Errorf("zones: got %v, want %v", got, want)
 	}
 	ext, in, sens := c.Zone("external"), c.Zone("internal"), c.Zone("sensors")
-	if ext.Anonymous != config.NoAnonymous || in.Anonymous != config.AllAnonymous || sens.Anonymous != config.NoAnonymous || !ext.EnableACL || in.EnableACL {
+	if ext.Anonymous != config.NoAnonymous || in.Anonymous != config.AllAnonymous || sens.Anonymous != config.NoAnonymous || !ext.EnableACL || !in.EnableACL {
 		t.Errorf("anonymous and acl: external %v %v, internal %v %v, sensors %v", ext.Anonymous, ext.EnableACL, in.Anonymous, in.EnableACL, sens.Anonymous)
 	}
 	if ext.IdleTimeout != 20*time.Second || sens.IdleTimeout != 15*time.Second || sens.MaxInflight != 4 || ext.MaxPacketSize != 2<<20 {

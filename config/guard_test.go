@@ -89,7 +89,6 @@ func loadWithPlugin(t *testing.T, fileText string, set ...string) *config.Config
 	keys := []config.Key{
 		{Name: "auth.x.query", Type: config.String, Default: "usual"},
 		{Name: "auth.x.password", Type: config.SecretT, Default: "usual"},
-		{Name: "auth.x.sample", Type: config.SecretT, Default: "usual", Sole: true, Unless: []string{"auth.x.pubkey"}},
 		{Name: "auth.x.listener", Type: config.Address, Default: "off", Guards: config.Logins},
 		{Name: "auth.x.pubkey", Type: config.String},
 		{Name: "auth.x.pool", Type: config.Integer, Default: "1"},

@@ -100,7 +100,7 @@ func TestHotV3(t *testing.T) {
 		{"mqtt.acl_file", "etc/acl.conf", "string", "emqx"},
 		{"mqtt.cache_acl", "true", "enum", "emqx"},
 		{"zone.external.idle_timeout", "15000", "duration", "emqx"},
-		{"zone.internal.enable_acl", "false", "flag", "emqx"},
+		{"zone.internal.enable_acl", "true", "flag", "emqx"},
 	} {
 		if rows[want.Key] != want {
 			t.Errorf("%s: got %v, want %v", want.Key, rows[want.Key], want)

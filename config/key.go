@@ -51,7 +51,7 @@ type Key struct {
 	Auto    string             // if set, the key also accepts "auto", which the APIs of EMQ show as this value; see Config.IsAuto
 	Named   map[string]string  // defaults for particular instances of a pattern; these instances always exist
 	Sole    bool               // the default applies only while no key of Plugin is set; see Config.pluginConfigured
-	Unless  []string           // if set, only a value of one of these keys turns a Sole default off
+	Retired []string           // defaults that a secret had in earlier releases; see Config.WithoutDefaultSecrets
 	Public  []string           // publicly known values of a secret that grants access; see Config.PublicSecrets
 	Compat  map[Release]string // defaults that replace Default when compat.release selects that release
 	Inherit string             // the key whose value applies while this one is not set
@@ -72,8 +72,12 @@ type Key struct {
 	Permissive string
 	// Order lists the values of a guard that has more than two, from the strictest to the most permissive. Its auto is a value of its own.
 	Order []string
+	// KeepsSamples means that setting the key leaves the Sole defaults of its plugin on, because an upgrade may ask for it.
+	KeepsSamples bool
 	// Original replaces Default if [Config.HasOriginalDefaults].
 	Original string
+	// OriginalFor is like Original for particular instances of a pattern.
+	OriginalFor map[string]string
 	// PerNode marks a guard whose value, such as a path or an address, may differ between nodes. It is neither compared nor inherited.
 	PerNode bool
 

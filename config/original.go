@@ -6,6 +6,9 @@ const (
 	NoMatchKey   = "mqtt.acl_nomatch"
 )
 
+// AdminPasswordKey has the password of the initial admin user.
+const AdminPasswordKey = "dashboard.default_user.password"
+
 // TrustUsernamesKey gives a client the rights of its username even if its login has not verified it.
 const TrustUsernamesKey = "mqtt.trust_usernames"
 
@@ -59,4 +62,9 @@ func (c *Config) anonymousIn(zone string) Anonymous {
 // IsOpen reports whether the zone admits anonymous clients from anywhere. hasPlugin says whether an authentication plugin is loaded.
 func (a Anonymous) IsOpen(hasPlugin bool) bool {
 	return a == AllAnonymous || a == AllUntilPlugin && !hasPlugin
+}
+
+// EndsDefaultPassword reports whether the node's first login ends the default password of its admin user, which nobody has asked for.
+func (c *Config) EndsDefaultPassword() bool {
+	return !c.IsSet(AdminPasswordKey) && !c.HasOriginalDefaults()
 }

@@ -86,7 +86,7 @@ func (p Policy) Weaker(required Policy) (found []Weakening) {
 	for _, name := range sortedKeys(names) {
 		have, hasValue := p.find(name)
 		need, isRequired := required.find(name)
-		if !hasValue || !isRequired || have.value.text() == need.value.text() && (have.isSampleSecret() || !need.isSampleSecret()) {
+		if !hasValue || !isRequired || have.value.text() == need.value.text() {
 			continue
 		}
 		k := have.key

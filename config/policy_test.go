@@ -50,9 +50,6 @@ func TestWeaker(t *testing.T) {
 		{"auth.x.superuser=on", "auth.x.superuser=off", authX, "auth.x.superuser:replaced"},
 		{"auth.x.listener=10.0.0.1:1", "", authX, "auth.x.listener:replaced"},
 		{"auth.x.password=a", "auth.x.password=b", authX, "auth.x.password:replaced"},
-		{"auth.x.sample=usual", "auth.x.sample=usual", authX, ""},
-		{"", "auth.x.sample=usual", authX, "auth.x.sample:replaced"},
-		{"auth.x.sample=usual", "", authX, ""},
 		{"", "auth.x.password=usual", authX, ""},
 	} {
 		found := loadWithPlugin(t, c.have).Policy(c.plugins).Weaker(loadWithPlugin(t, c.required).Policy(c.plugins))
@@ -104,7 +101,7 @@ func TestListenersAreComparedByEffect(t *testing.T) {
 		{tcp, tcp + "listener.tcp.l.zone=other", ""},
 		{tcp + "listener.tcp.l.tenant=acme", ws, "tenant:ended"},
 		{tcp + "listener.tcp.l.mountpoint=a/", tcp + "zone.external.mountpoint=a/", ""},
-		{tcp, tcp + "listener.tcp.l.zone=internal", "enable_acl:ended"},
+		{tcp, tcp + "listener.tcp.l.zone=internal zone.internal.enable_acl=off", "enable_acl:ended"},
 		{tcp + "zone.external.mountpoint=a/", ws + "listener.ws.l.mountpoint=a/", ""},
 		{tcp + "zone.external.mountpoint=a/", ws, "mountpoint:ended"},
 		{tls, tcp, "cacertfile:ended"},

@@ -138,7 +138,7 @@ func (k *Key) effectText() string {
 	case k.AtStart:
 		return "at the next start"
 	case k.Plugin != "" && k.Type == SecretT && strings.HasSuffix(k.Name, ".$N.password"):
-		return "for a new user"
+		return "at a reload"
 	case k.Plugin != "":
 		return "with its plugin"
 	}

@@ -151,10 +151,10 @@ func (c *Config) WithoutDefaultSecrets(values map[string]string) map[string]stri
 	values = maps.Clone(values)
 	maps.DeleteFunc(values, func(name, text string) bool {
 		tg, known := c.table.find(name)
-		if !known || tg.key.Type != SecretT || tg.key.Default == "" || c.base[tg.name].value.raw == text {
+		if !known || tg.key.Type != SecretT || c.base[tg.name].value.raw == text {
 			return false
 		}
-		return text == tg.key.Default || slices.Contains(tg.key.Public, text)
+		return text != "" && text == tg.key.Default || slices.Contains(tg.key.Retired, text)
 	})
 	return values
 }

@@ -60,7 +60,7 @@ func (k *Key) Reset() string {
 }
 
 // IsSample reports whether the default of k is a query or request of EMQ's sample files, which any other key of the plugin turns off.
-func (k *Key) IsSample() bool { return k.Sole && k.Type != SecretT }
+func (k *Key) IsSample() bool { return k.Sole }
 
 // layer applies the stored values of one layer.
 func (l *loader) layer(origin Origin, values map[string]string) {

@@ -157,7 +157,6 @@ func TestSole(t *testing.T) {
 	table, err := config.NewTable(config.Core(), []config.Key{
 		{Name: "auth.x.server", Type: config.String, Default: "127.0.0.1", Plugin: "auth_x", Doc: "A server."},
 		{Name: "auth.x.query", Type: config.String, Default: "select", Compat: map[config.Release]string{config.Release2: "old"}, Sole: true, Plugin: "auth_x", Doc: "A query."},
-		{Name: "auth.x.secret", Type: config.SecretT, Default: "known", Sole: true, Plugin: "auth_x", Doc: "A secret."},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -184,8 +183,8 @@ func TestSole(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := c.String("auth.x.query"); got != want || c.String("auth.x.server") != "h" || c.Secret("auth.x.secret").Reveal() != "" {
-			t.Errorf("%s: got %q and secret %q, want %q and none", environ, got, c.Secret("auth.x.secret").Reveal(), want)
+		if got := c.String("auth.x.query"); got != want || c.String("auth.x.server") != "h" {
+			t.Errorf("%s: got %q, want %q", environ, got, want)
 		}
 	}
 }

@@ -47,6 +47,11 @@ func (c *Conn) mayBeAnonymous(z *Zone) bool {
 	return c.l.e.allowsAnonymous(z) || isTrusted && c.l.e.allowsLocal(z)
 }
 
+// hasFalseLoopback returns ClientInfo.FalseLoopback. A broker that applies rules as EMQ does goes by the address alone.
+func (c *Conn) hasFalseLoopback() bool {
+	return c.info.Proxied && c.info.Peer.Addr().Unmap().IsLoopback() && !c.l.e.settings.Load().ACLWholeFilters
+}
+
 // The reasons for refusing an anonymous client.
 const (
 	unknownClientText = "no authenticator recognized the client, and anonymous clients are not allowed"

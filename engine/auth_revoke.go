@@ -142,21 +142,29 @@ func (e *Engine) disconnectIf(ctx context.Context, how ending, matches func(*Con
 	return count.Load()
 }
 
+const lostCAText = "the CA of the client's certificate was removed"
+
 // certificateRevoked applies the LoginCheck to the certificate of a connecting client. It also notes which calls to
 // RecheckLogins the login begins after; see catchUpRevocations.
 func (c *Conn) certificateRevoked(hs *handshake) bool {
 	v := &c.l.e.revocation
 	hs.logins = v.logins.Load()
-	check := v.loginCheck.get()
-	if check == nil || c.info.PeerCert == nil {
+	switch check := v.loginCheck.get(); {
+	case c.info.PeerCert.HasLostCA():
+		hs.why = lostCAText
+	case check == nil || c.info.PeerCert == nil:
 		return false
+	default:
+		hs.why = check(Login{PeerCert: c.info.PeerCert})
 	}
-	hs.why = check(Login{PeerCert: c.info.PeerCert})
 	return hs.why != ""
 }
 
 // explainRevocation returns why the LoginCheck rejects an authenticated client, or "".
 func (c *Conn) explainRevocation(clientID string) string {
+	if c.info.PeerCert.HasLostCA() {
+		return lostCAText
+	}
 	check := c.l.e.revocation.loginCheck.get()
 	if check == nil {
 		return ""

@@ -17,6 +17,12 @@ func (e *Engine) isUnverified(username string, verified Names, t *tenant, z *Zon
 	return username != "" && verified&NameUsername == 0 && t == nil && !e.allowsAnonymous(z) && !e.allowsLocal(z)
 }
 
+// isBorrowed is isUnverified for an anonymous client beside a login plugin. It could otherwise take the rights of any name that the plugin
+// does not know, such as that of a deleted user.
+func (e *Engine) isBorrowed(username string, verified Names, t *tenant, z *Zone) bool {
+	return username != "" && verified&NameUsername == 0 && t == nil && e.HasLogins() && !z.SkipAuthenticators
+}
+
 // distrustsUsername returns ClientInfo.UnverifiedUsername for a login that has no connection.
 func (e *Engine) distrustsUsername(username string, verified Names, t *tenant, z *Zone) bool {
 	return e.settings.Load().VerifyUsernames && e.isUnverified(username, verified, t, z)

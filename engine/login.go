@@ -22,6 +22,7 @@ type login struct {
 	verified       Names // see Decision.VerifiedNames
 	unverified     bool  // see Engine.isUnverified
 	anonymous      bool  // see Claimant.Anonymous
+	falseLoopback  bool  // see ClientInfo.FalseLoopback
 	superuser      bool
 	foldUsername   bool // see ClientInfo.FoldUsername
 	foldClientID   bool
@@ -44,18 +45,19 @@ func (c *Conn) newLogin(hs *handshake, d *Decision, ofListener *Zone, isBound bo
 	r := &hs.req
 	l := &login{
 		rules: d.Rules, attributes: r.Attributes.With(d.Attributes), requestedAt: c.requestedAt, peer: c.info.Peer.Addr(),
-		account: d.Account, accountVersion: d.AccountVersion, superuser: d.Superuser,
+		account: d.Account, accountVersion: d.AccountVersion, superuser: d.Superuser, falseLoopback: c.hasFalseLoopback(),
 	}
 	if cert := c.info.PeerCert; cert != nil {
 		l.cert = new(*cert)
-		l.cert.DER = ""
+		l.cert.DER, l.cert.Trust = "", nil
 	}
 	l.foldUsername, l.foldClientID = d.Folds()
 	l.foldClientID = l.foldClientID || isBound && l.foldUsername
 	if c.ofClient() {
 		l.verified = d.VerifiedNames(r.ClientID, r.Username, hs.certName)
-		l.unverified = c.l.e.isUnverified(r.Username, l.verified, c.tenant, ofListener)
 		l.anonymous = hs.anonymous && !hs.certName
+		l.unverified = c.l.e.isUnverified(r.Username, l.verified, c.tenant, ofListener) ||
+			l.anonymous && c.l.e.isBorrowed(r.Username, l.verified, c.tenant, ofListener)
 	}
 	return l
 }
@@ -75,7 +77,7 @@ func (c *Conn) setLogin(l *login) {
 
 // describeTo fills in the fields of info that come from the login.
 func (l *login) describeTo(e *Engine, info *ClientInfo) {
-	info.Superuser, info.Attributes = l.superuser, l.attributes
+	info.Superuser, info.Attributes, info.FalseLoopback = l.superuser, l.attributes, l.falseLoopback
 	info.FoldUsername, info.FoldClientID, info.UnverifiedUsername = l.foldUsername, l.foldClientID, l.hasUnverifiedUsername(e)
 }
 

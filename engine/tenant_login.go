@@ -66,7 +66,7 @@ func (e *Engine) assignTenant(r *ConnectRequest, d *Decision, z *Zone, certName 
 		if other := e.tenants.resembled(r.ClientID); other != nil {
 			return nil, 0, fmt.Sprintf("the client has no tenant, but its client ID begins with %q", other.prefix)
 		}
-		if e.settings.Load().TenantRequired && z.EnableACL {
+		if e.settings.Load().TenantRequired && z.EnableACL && !d.Superuser {
 			return nil, 0, "the client has no tenant, and tenants.required is on"
 		}
 		return nil, 0, ""

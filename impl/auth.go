@@ -3,8 +3,10 @@ package impl
 import (
 	"errors"
 	"math"
+	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -23,6 +25,21 @@ func origin(r *http.Request) netip.Addr {
 		return netip.Addr{}
 	}
 	return forwarded.Caller(r)
+}
+
+// passwordOrigin is origin for the default password. A TCP forwarder adds no header, but its clients name another host.
+func (s *Server) passwordOrigin(r *http.Request) netip.Addr {
+	page, hasPage := r.Header["Origin"]
+	namesLocalHost := isLocalURL("//"+r.Host) && (!hasPage || isLocalURL(page[0]))
+	if !namesLocalHost && !s.o.Config().HasOriginalDefaults() {
+		return netip.Addr{}
+	}
+	return origin(r)
+}
+
+func isLocalURL(text string) bool {
+	u, err := url.Parse(text)
+	return err == nil && (strings.EqualFold(u.Hostname(), "localhost") || net.ParseIP(u.Hostname()).IsLoopback())
 }
 
 // showsUnmarkedProxy reports whether a request has the signs of a proxy that sets no X-Forwarded-For. Such a proxy often uses

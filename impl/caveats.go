@@ -71,10 +71,15 @@ type confirmingWriter struct {
 	http.ResponseWriter
 	ctx     context.Context
 	cluster *admin.Cluster
+	// mayAddFirstLogin marks a command of lacewing ctl on a node without logins. Other callers may need the default password for their next request.
+	mayAddFirstLogin bool
 }
 
 // WriteHeader implements [http.ResponseWriter].
 func (c *confirmingWriter) WriteHeader(status int) {
+	if c.mayAddFirstLogin && c.cluster.Engine.HasLogins() {
+		c.cluster.NoteFirstLogin(c.ctx)
+	}
 	if status/100 == 2 && raftstore.HasChange(c.ctx) {
 		audit.Conclude(c.ctx)
 	}

@@ -14,7 +14,7 @@ func TestForwardedRequestIsNotLocal(t *testing.T) {
 	b := newBench(t)
 	for header, want := range map[string]int{"X-Other": 200, "X-Forwarded-For": 401, "Forwarded": 401, "X-Real-IP": 401} {
 		for _, path := range []string{"/metrics", "/api/v3/brokers"} {
-			r := httptest.NewRequest("GET", path, nil)
+			r := httptest.NewRequest("GET", "http://localhost"+path, nil)
 			r.RemoteAddr = near + ":40000"
 			r.Header.Set(header, near)
 			if path != "/metrics" {
@@ -39,14 +39,14 @@ func TestLoginBehindProxyWithoutHeaders(t *testing.T) {
 		name, origin, site string
 		minor, wantDefault int
 	}{
-		{"no proxy", "http://example.com", "", 1, 200},
+		{"no proxy", "http://localhost", "", 1, 200},
 		{"replaced Host", "http://proxy.example", "", 1, 401},
-		{"Host without its port", "http://example.com:8000", "", 1, 401},
+		{"Host without its port", "http://localhost:8000", "", 1, 401},
 		{"HTTPS", "https://proxy.example", "same-origin", 1, 401},
 		{"curl through nginx", "", "", 0, 401},
 	} {
 		for body, want := range map[string]int{`{"username":"eve","password":"secret"}`: 200, `{"username":"admin","password":"public"}`: c.wantDefault} {
-			r := httptest.NewRequest("POST", "/api/lacewing/v1/login", strings.NewReader(body))
+			r := httptest.NewRequest("POST", "http://localhost/api/lacewing/v1/login", strings.NewReader(body))
 			r.RemoteAddr = near + ":40000"
 			r.ProtoMinor = c.minor
 			r.Header = http.Header{"Origin": {c.origin}, "Sec-Fetch-Site": {c.site}, "Content-Type": {"application/json"}}

@@ -109,7 +109,7 @@ func (b *bench) api(name string) *restAPI {
 // ask sends a request from an address to a listener of a kind.
 func (b *bench) ask(k Kind, from, method, path, body string, credentials ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(method, path, strings.NewReader(body))
-	r.RemoteAddr = from + ":40000"
+	r.RemoteAddr, r.Host = from+":40000", "localhost"
 	if len(credentials) == 2 {
 		r.SetBasicAuth(credentials[0], credentials[1])
 	}
@@ -396,7 +396,7 @@ func BenchmarkClientPages(b *testing.B) {
 				h, path := s.server.Handler(Dashboard), fmt.Sprintf(call.path, page)
 				b.ReportAllocs()
 				for b.Loop() {
-					r := httptest.NewRequest("GET", path, nil)
+					r := httptest.NewRequest("GET", "http://localhost"+path, nil)
 					r.RemoteAddr = near + ":1"
 					r.SetBasicAuth("admin", "public")
 					w := httptest.NewRecorder()

@@ -125,7 +125,7 @@ func (s *Server) serveAPI(a *restAPI, k Kind, w http.ResponseWriter, r *http.Req
 	s.guard(*c, w, r, func(w http.ResponseWriter, r *http.Request) {
 		if !c.op.safe && !c.op.open { // a login may renew a hash, which changes nobody's access
 			r = r.WithContext(raftstore.WithReceipt(r.Context()))
-			w = &confirmingWriter{w, r.Context(), s.o.Admin.Cluster}
+			w = &confirmingWriter{w, r.Context(), s.o.Admin.Cluster, k == Control && !s.o.Admin.Cluster.Engine.HasLogins()}
 		}
 		switch {
 		case c.op.checksPassword:

@@ -110,7 +110,7 @@ func TestPublishFollowsThePacketSize(t *testing.T) {
 			t.Fatal(err)
 		}
 		body := &countingReader{Reader: strings.NewReader(fmt.Sprintf(`{"topic": "t", "payload": "%s"}`, strings.Repeat("x", tt.payload)))}
-		r := httptest.NewRequest(http.MethodPost, "/api/lacewing/v1/publish", body)
+		r := httptest.NewRequest(http.MethodPost, "http://localhost/api/lacewing/v1/publish", body)
 		r.RemoteAddr = near + ":40000"
 		r.SetBasicAuth(tt.user, "public")
 		w := httptest.NewRecorder()

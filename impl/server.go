@@ -185,7 +185,7 @@ func (s *Server) Handler(k Kind) http.Handler {
 
 // serve dispatches a request to an API or a page.
 func (s *Server) serve(k Kind, api *restAPI, w http.ResponseWriter, r *http.Request) {
-	ctx := admin.WithOrigin(r.Context(), origin(r))
+	ctx := admin.WithOrigin(r.Context(), s.passwordOrigin(r))
 	r = r.WithContext(ctx)
 	isDocs := s.docs.Serves(r)
 	if (isDocs || api != nil) && s.applyCORS(k, w, r) {

@@ -81,7 +81,12 @@ func (n *Node) accessChecksum() string {
 	cfg := n.Config()
 	text, all := n.acl.inEffect().digest+"/"+cfg.String("mqtt.acl_nomatch"), zones(cfg)
 	for _, name := range sortedKeys(all) {
-		if !all[name].EnableACL {
+		switch isStated := cfg.IsSet("zone." + name + ".enable_acl"); {
+		case name == "internal" && !isStated: // its default has changed, which must not count as a change of the rules on every upgraded node
+			text += "/internal"
+		case name == "internal" && !all[name].EnableACL:
+			text += "/internal-off"
+		case !all[name].EnableACL:
 			text += "/" + name
 		}
 		if all[name].ACLWideFilters {

@@ -357,37 +357,6 @@ func TestUnsetConfig(t *testing.T) {
 	wantResponse(t, n, 200, "GET", "/overrides", nil, "key:mqtt.acl_file")
 }
 
-func TestUnsetNeverRestoresThePublicSecret(t *testing.T) {
-	t.Parallel()
-	const key, unset = "auth.jwt.secret", "/overrides?plugin=auth_jwt"
-	nodes := threeNodes(t)
-	n, down := nodes[0], nodes[2]
-	for _, each := range nodes {
-		testkit.Retry(t, func() error {
-			return each.Services().Settings.SetPluginConfig(t.Context(), "", "auth_jwt", map[string]string{key: "mine"})
-		})
-	}
-	testkit.Must(t, n.Services().Settings.LoadPlugin(t.Context(), n.Name(), "auth_jwt"))
-	wantResponse(t, n, 409, "DELETE", unset, nil, key+" would return to its publicly known default")
-	if _, running := n.Plugins().Running("auth_jwt"); !running || n.Config().Secret(key).Reveal() != "mine" {
-		t.Errorf("the plugin runs: %t, with the secret %q; want the stored one", running, n.Config().Secret(key).Reveal())
-	}
-	testkit.Must(t, n.Services().Settings.UnloadPlugin(t.Context(), n.Name(), "auth_jwt"))
-	wantResponse(t, n, 200, "DELETE", unset+"&node="+n.Name(), nil)
-
-	stop(t, down)
-	testkit.Retry(t, func() error { // the stopped node may have been the leader
-		_, err := n.Services().Settings.UnsetConfig(t.Context(), "", "auth_jwt", down.Name(), false)
-		if err == nil || !strings.Contains(err.Error(), "might start with the publicly known default") {
-			return fmt.Errorf("got %v, want a refusal", err)
-		}
-		return nil
-	})
-	if n.Store().View().Config(down.Store().NodeID())[key] != "mine" {
-		t.Error("the stopped node has lost its secret")
-	}
-}
-
 // upload posts a file of users and returns the response.
 func upload(t *testing.T, n *node.Node, query string, file io.Reader) (int, string) {
 	t.Helper()

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
@@ -156,7 +157,15 @@ func (n *Node) adviseOnLogins() string {
 
 func (n *Node) announceDefaultPassword(cfg *config.Config) {
 	login := cfg.String("dashboard.default_user.login")
-	if user, ok := n.meta.View().User(login); !ok || !user.Check(raftstore.DefaultPassword) || cfg.Mosquitto() != nil && n.listeners.URL("dashboard") == "" {
+	user, exists := n.meta.View().User(login)
+	switch {
+	case !exists, cfg.Mosquitto() != nil && n.listeners.URL("dashboard") == "":
+		return
+	case user.Hash == raftstore.LockedHash:
+		n.logging.always.Info("admin user has no password, because the default one ends with the first login: set one to use the console",
+			"username", login, "command", admin.PasswordCommand(login))
+		return
+	case !user.Check(raftstore.DefaultPassword):
 		return
 	}
 	if IsInImage() {

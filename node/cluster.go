@@ -120,6 +120,7 @@ func (n *Node) joinCluster(ctx context.Context) error {
 
 // ensureDefaultUsers calls createDefaultUsers now, or in the background as soon as the cluster has a leader.
 func (n *Node) ensureDefaultUsers(ctx, background context.Context) error {
+	n.background.Go(func() { n.shareConfiguredCredentials(background) })
 	if n.cluster == nil || n.meta.HasLeader() {
 		if err := n.createDefaultUsers(ctx); err == nil || !errors.Is(err, raftstore.ErrNoLeader) {
 			return err

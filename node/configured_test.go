@@ -20,6 +20,7 @@ import (
 type configuredNode struct {
 	*node.Node
 	t        *testing.T
+	file     string
 	settings map[string]string
 	log      *testkit.Log
 }
@@ -40,7 +41,7 @@ func (c *configuredNode) change(settings string) {
 }
 
 func (c *configuredNode) load() (*config.Config, error) {
-	return config.Load(node.Table(), config.LoadOptions{Set: testkit.Pairs(c.settings)})
+	return config.Load(node.Table(), config.LoadOptions{File: c.file, Set: testkit.Pairs(c.settings)})
 }
 
 func (c *configuredNode) stop() {

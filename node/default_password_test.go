@@ -14,7 +14,7 @@ func TestPathOfAPasswordFileIsNotAPassword(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	cfg, err := config.Load(node.Table(), config.LoadOptions{
-		Set:     testkit.Pairs(testkit.NodeSettings(map[string]string{"node.data_dir": filepath.Join(dir, "data")})),
+		Set:     testkit.Pairs(testkit.WithoutPassword(testkit.NodeSettings(map[string]string{"node.data_dir": filepath.Join(dir, "data")}))),
 		Environ: []string{`EMQX_DASHBOARD__DEFAULT_PASSWORD="file://` + filepath.Join(dir, "password") + `"`},
 	})
 	testkit.Must(t, err)
@@ -27,7 +27,7 @@ func TestEmptyDefaultPasswordNamesItsVariable(t *testing.T) {
 	t.Parallel()
 	const variable = "EMQX_DASHBOARD__DEFAULT_PASSWORD"
 	cfg, err := config.Load(node.Table(), config.LoadOptions{
-		Set:     testkit.Pairs(testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir()})),
+		Set:     testkit.Pairs(testkit.WithoutPassword(testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir()}))),
 		Environ: []string{variable + "="},
 	})
 	testkit.Must(t, err)

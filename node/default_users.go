@@ -6,20 +6,26 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/accounts"
 	"github.com/lacewing-mqtt/lacewing/internal/configured"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // This file applies the admin user and the API keys that the configuration states. Package configured has the rule.
 
 const (
-	defaultPasswordKey = "dashboard.default_user.password"
+	defaultPasswordKey = config.AdminPasswordKey
+	defaultLoginKey    = "dashboard.default_user.login"
 	bootstrapAppKey    = "management.bootstrap_app"
 )
 
@@ -29,13 +35,20 @@ func (n *Node) openConfiguredCredentials() error {
 		return nil
 	}
 	var err error
-	if n.credentials, err = configured.Open(n.data.file(upgrade.CredentialsFile)); err != nil {
+	if n.credentials, err = configured.Open(n.data.file(upgrade.CredentialsFile), n.meta); err != nil {
 		n.logging.always.Warn("cannot read which credentials the configuration had: a password that has changed since is ignored", "err", err)
 	}
 	if n.meta.IsEmpty() {
 		return n.credentials.Forget()
 	}
 	return nil
+}
+
+// shareConfiguredCredentials keeps the cluster informed about the credentials that the node states, until ctx ends.
+func (n *Node) shareConfiguredCredentials(ctx context.Context) {
+	for n.credentials != nil && periodic.Sleep(ctx, 5*time.Second) {
+		n.credentials.Share(ctx)
+	}
 }
 
 // createDefaultUsers applies the default admin user, the bootstrap API key and the keys of management.bootstrap_file.
@@ -56,16 +69,39 @@ func (n *Node) applyDefaultUser(ctx context.Context) error {
 	cfg := n.Config()
 	_, source := cfg.Origin(defaultPasswordKey)
 	c := configured.Credential{
-		Name: cfg.String("dashboard.default_user.login"), Secret: cfg.Secret(defaultPasswordKey).Reveal(),
+		Name: cfg.String(defaultLoginKey), Secret: cfg.Secret(defaultPasswordKey).Reveal(),
 		Source: fmt.Sprintf("%s (%s)", defaultPasswordKey, cmp.Or(source, "default")),
 		Replaces: func(hash string) bool {
-			return raftstore.CheckPassword(raftstore.Hash(hash), raftstore.DefaultPassword)
+			return raftstore.Hash(hash) == raftstore.LockedHash || raftstore.CheckPassword(raftstore.Hash(hash), raftstore.DefaultPassword)
 		},
 	}
 	if c.IsDefault = c.Secret == "" || c.Secret == raftstore.DefaultPassword; c.Name == "" {
 		return nil
 	}
-	return n.credentials.Apply(ctx, adminUsers{syncedStore{n.meta}}, []configured.Credential{c}, n.logging.always)
+	users := adminUsers{syncedStore{n.meta}, cfg.IsSet(defaultLoginKey)}
+	if _, others := n.meta.View().Users(0, 0); others > 0 && users.Lookup(c.Name) == "" && !users.isNameStated && cfg.EndsDefaultPassword() {
+		return nil // the variables of another admin were removed after the first start, which must not add one with a public password
+	}
+	if err := n.credentials.Apply(ctx, users, []configured.Credential{c}, n.logging.always); err != nil {
+		return err
+	}
+	u, _ := n.meta.View().User(c.Name)
+	switch {
+	case u.Hash == raftstore.LockedHash && c.Secret == raftstore.DefaultPassword && cfg.IsSet(defaultPasswordKey):
+		return n.meta.SetUserPassword(ctx, c.Name, c.Secret)
+	case n.hasConfiguredLogins():
+		_, err := admin.EndDefaultPassword(ctx, n.meta, cfg, n.logging.always)
+		return err
+	}
+	return nil
+}
+
+// hasConfiguredLogins reports whether an authentication plugin runs because of the node's own configuration.
+func (n *Node) hasConfiguredLogins() bool {
+	return slices.ContainsFunc(n.pluginDescriptors(), func(d plugins.Descriptor) bool {
+		isLoaded, isStored := (*pluginStates)(n).Active(d.Name)
+		return !d.NoAccessControl && d.IsListedIn(n.LoadedConfig()) && (isLoaded || !isStored)
+	})
 }
 
 // applyAPIKeys applies the secrets of the keys, and then the roles of those in the file. A command can change either without
@@ -77,7 +113,7 @@ func (n *Node) applyAPIKeys(ctx context.Context) error {
 		return err
 	}
 	always := func(string) bool { return true } // the file has always replaced what was stored before it
-	keys, secrets, roles := apiKeys{syncedStore{n.meta}, map[string]string{}}, []configured.Credential{}, []configured.Credential{}
+	keys, secrets, roles := apiKeys{syncedStore{n.meta}, cfg, map[string]string{}}, []configured.Credential{}, []configured.Credential{}
 	for _, k := range file {
 		keys.roles[k.id] = k.role
 		secrets = append(secrets, configured.Credential{Name: k.id, Secret: k.secret, Source: bootstrapFileKey, Replaces: always})
@@ -114,8 +150,30 @@ func asChanged(err error) error {
 	return err
 }
 
-// adminUsers implements configured.Store. A verifier is the hash of a password.
-type adminUsers struct{ syncedStore }
+// adminUsers implements configured.Store, Deleter and Keeper. A verifier is the hash of a password.
+type adminUsers struct {
+	syncedStore
+	isNameStated bool
+}
+
+// Keeps lets only another stated name end an admin user, because operators remove these variables after the first start.
+func (s adminUsers) Keeps(name, _ string) bool {
+	return !s.isNameStated || s.meta.View().IsLastAdmin(name)
+}
+
+func (s adminUsers) Delete(ctx context.Context, name, was string) error {
+	return s.meta.DeleteUser(s.expecting(ctx, name, was), name)
+}
+
+// expecting returns a context whose write takes place only while the user has the hash was.
+func (adminUsers) expecting(ctx context.Context, name, was string) context.Context {
+	return raftstore.WithCondition(ctx, func(v raftstore.View) error {
+		if u, _ := v.User(name); string(u.Hash) != was {
+			return configured.ErrChanged
+		}
+		return nil
+	})
+}
 
 func (adminUsers) Kind() string { return admin.KindAdminUser }
 
@@ -132,18 +190,29 @@ func (s adminUsers) Put(ctx context.Context, c configured.Credential, was string
 	if was == "" {
 		return asChanged(s.meta.CreateUser(ctx, c.Name, c.Secret, accounts.InitialUserTags))
 	}
-	return s.meta.SetUserPassword(raftstore.WithCondition(ctx, func(v raftstore.View) error {
-		if u, _ := v.User(c.Name); string(u.Hash) != was {
-			return configured.ErrChanged
-		}
-		return nil
-	}), c.Name, c.Secret)
+	return s.meta.SetUserPassword(s.expecting(ctx, c.Name, was), c.Name, c.Secret)
 }
 
-// apiKeys implements configured.Store. A verifier is the time of the key's creation, and a digest of that and the secret.
+// apiKeys implements configured.Store, Deleter and Keeper. A verifier is the time of the key's creation, and a digest of that and the secret.
 type apiKeys struct {
 	syncedStore
+	cfg   *config.Config
 	roles map[string]string // for the keys that have to be created
+}
+
+// Keeps spares the keys of a setting that is absent altogether, because operators remove it after the first start.
+func (s apiKeys) Keeps(_, source string) bool {
+	switch source {
+	case bootstrapFileKey:
+		return s.cfg.String(bootstrapFileKey) == ""
+	case bootstrapAppKey:
+		return s.cfg.String(bootstrapAppKey+".id") == ""
+	}
+	return true // an earlier release has not recorded the source
+}
+
+func (s apiKeys) Delete(ctx context.Context, id, _ string) error {
+	return asChanged(s.meta.DeleteApplication(ctx, id))
 }
 
 func (apiKeys) Kind() string { return admin.KindAPIKey }

@@ -78,14 +78,14 @@ func (n *Node) certificatesToExpire() map[string]*x509.Certificate {
 
 // ReloadCertificates reloads the certificates of all TLS listeners and of the cluster port. New handshakes use them.
 // A listener whose files are invalid keeps its previous certificate. It also reloads the CRL files, and disconnects the
-// clients that they revoke. For acme.domains, it checks whether a renewal is due, and retries a failed order.
+// clients that they revoke or whose CA is gone. For acme.domains, it checks whether a renewal is due, and retries a failed order.
 // Finally, it opens the listeners that have failed for a file.
 func (n *Node) ReloadCertificates() error {
 	errs := []error{n.reloadCRLs(), n.refreshACME()}
 	for _, c := range n.certificates() {
 		errs = append(errs, n.reportReload(c.Listener, c.Reload()))
 	}
-	return errors.Join(append(errs, n.retryListeners())...)
+	return errors.Join(append(errs, n.engine.RecheckLogins(context.Background()), n.retryListeners())...)
 }
 
 func (n *Node) warnOfExpiredCertificates(ctx context.Context) {

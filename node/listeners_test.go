@@ -191,9 +191,8 @@ func TestBehindProxy(t *testing.T) {
 			if got := info.Peer.Addr().String(); !ok || got != c.want {
 				t.Errorf("the client has the address %s, want %s", got, c.want)
 			}
-			// The client may subscribe to $SYS from this machine only.
-			if err := client.Subscribe("$SYS/#", 0); (err == nil) != (c.want == "127.0.0.1") {
-				t.Errorf("subscription to $SYS: %v", err)
+			if client.Subscribe("$SYS/#", 0) == nil {
+				t.Error("a client with a forwarding header may read $SYS")
 			}
 			if got := log.String(); strings.Contains(got, "level=ERROR") != (c.line != "") || !strings.Contains(got, c.line) {
 				t.Errorf("want a line with %q:\n%s", c.line, got)

@@ -47,7 +47,8 @@ func (n *Node) hasOwnUsers() bool {
 	cfg := n.Config()
 	users, _ := n.meta.View().Users(0, 2)
 	return slices.ContainsFunc(users, func(u raftstore.User) bool {
-		return u.Name != cfg.String("dashboard.default_user.login") || u.Role != "" || !u.Check(cfg.Secret("dashboard.default_user.password").Reveal())
+		hasOwnPassword := u.Hash != raftstore.LockedHash && !u.Check(cfg.Secret(defaultPasswordKey).Reveal())
+		return u.Name != cfg.String("dashboard.default_user.login") || u.Role != "" || hasOwnPassword
 	})
 }
 

@@ -92,7 +92,7 @@ func TestEveryEntryPointAsksTheState(t *testing.T) {
 	defer n.Close(context.Background())
 	wantStatus := func(kind impl.Kind, path string, want int) {
 		t.Helper()
-		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", path, nil)
+		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "http://localhost"+path, nil)
 		r.RemoteAddr = "127.0.0.1:1"
 		r.SetBasicAuth("admin", "public")
 		if n.httpHandler(kind).ServeHTTP(w, r); w.Code != want {

@@ -35,7 +35,9 @@ func (n *Node) watchedFiles() []reloader.File {
 // watchedCertificates is the part of watchedFiles for the listeners. Unlike followCertificates, the plugin also reloads their CA files.
 func (n *Node) watchedCertificates() (files []reloader.File) {
 	for _, c := range n.certificates() {
-		reload := func(context.Context) error { return n.reportReload(c.Listener, c.Reload()) }
+		reload := func(ctx context.Context) error {
+			return errors.Join(n.reportReload(c.Listener, c.Reload()), n.engine.RecheckLogins(ctx))
+		}
 		files = append(files, n.conf.stamps.watch("certificate of "+c.Listener, reload, c.Files.CertFile, c.Files.KeyFile, c.Files.CAFile))
 	}
 	return files

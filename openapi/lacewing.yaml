@@ -2233,7 +2233,7 @@ paths:
       tags: [Access]
       summary: Ban clients
       description: >-
-        Adds a ban or replaces the one with the same type and value. Unlike `create_banned` of REST API v3, it also
+        Adds a ban or replaces the one with the same type and value, unless that lasts longer. To shorten a ban, lift it first. Unlike `create_banned` of REST API v3, it also
         disconnects the matching clients, unless `disconnect` is false.
       requestBody:
         required: true
@@ -2468,7 +2468,7 @@ paths:
           in: query
           description: 'Whether the salt was put before or after the password, for the rows that do not say. `disable` ignores the salt.'
           schema: {type: string, enum: [prefix, suffix, disable], x-enum-varnames: [SaltPrefix, SaltSuffix, SaltDisable]}
-        - {name: disconnect, in: query, description: 'Disconnect the clients of all users that are replaced, even if a password is the same.', schema: {type: boolean, default: false}}
+        - {name: disconnect, in: query, description: 'Whether to disconnect the clients of all users that are replaced, even if a password is the same. An import that replaces a user needs it.', schema: {type: boolean}}
         - {name: dry_run, in: query, description: 'Only check the file. The state of the result is then `checked`.', schema: {type: boolean, default: false}}
       requestBody:
         required: true
@@ -5070,6 +5070,7 @@ components:
       type: object
       required: [pending_nodes]
       properties:
+        kept_longer: {type: boolean, description: 'A ban that lasts longer exists, and keeps its expiry and its reason.', x-go-type-skip-optional-pointer: true}
         pending_nodes: {$ref: '#/components/schemas/PendingNodes'}
 
     DeviceUserKind:
@@ -5130,7 +5131,7 @@ components:
         name: {type: string, minLength: 1}
         password: {type: string, minLength: 1, format: password}
         superuser: {type: boolean, description: 'Whether the user bypasses all access rules. If it is absent, an existing user keeps its flag.'}
-        disconnect: {type: boolean, description: 'Whether a new password, or the loss of the superuser flag, disconnects the clients of an existing user. If it is absent, it does.'}
+        disconnect: {type: boolean, description: 'Whether a new password, or the loss of the superuser flag, disconnects the clients of an existing user. So does the stored password, if it was stored without that. If it is absent, it does.'}
       example: {name: pump1, password: correct-horse}
 
     DeviceUserSuperuser:
@@ -5169,7 +5170,7 @@ components:
           type: boolean
           description: >-
             The list has lost its allow rules, but `mqtt.acl_nomatch = auto` still denies its user what no rule allows. A request can
-            set it, but only `unconfine` of `delete_user_access` clears it. Such a list has no `etag` if it is empty.
+            set it, and a new user starts with it once any user has been confined. Only `unconfine` of `delete_user_access` clears it. Such a list has no `etag` if it is empty.
           x-go-type-skip-optional-pointer: true
         etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`. It is ignored in a request body.', x-go-type-skip-optional-pointer: true}
       example: {username: pump1, rules: [{permission: allow, action: all, topic: 'dev/${username}/#'}]}
@@ -5180,6 +5181,8 @@ components:
       x-strict: true
       properties:
         rules: {$ref: '#/components/schemas/ListRules'}
+        confined: {type: boolean, description: 'The list has lost its allow rules, but `mqtt.acl_nomatch = auto` still denies every client what no rule allows. It is ignored in a request body.', x-go-type-skip-optional-pointer: true}
+        unconfine: {type: boolean, description: 'In a request, ends the state `confined`.', x-go-type-skip-optional-pointer: true}
         etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`. It is ignored in a request body.', x-go-type-skip-optional-pointer: true}
 
     UserAccessPage:
@@ -5838,8 +5841,8 @@ components:
           maxItems: 32
           items: {type: string, minLength: 1, maxLength: 4096}
           description: >-
-            The topic filters to which the key is limited. `backend` requires them, `publisher` and `provisioner` can have them, and
-            the other roles cannot. A filter that begins with a wildcard does not cover topics that begin with `$`. A key with topics
+            The topic filters to which the key is limited. `backend` requires them, `publisher` can have them, and
+            the other roles cannot, except `provisioner` beside one of these two. A filter that begins with a wildcard does not cover topics that begin with `$`. A key with topics
             can use only this API. They do not limit the device users and access rules that a `provisioner` creates.
           x-go-type-skip-optional-pointer: true
         name: {type: string, x-go-type-skip-optional-pointer: true}

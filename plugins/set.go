@@ -418,32 +418,11 @@ func (s *Set) refresh(ctx context.Context, to *config.Config) error {
 		if seen[now.config] == nil {
 			seen[now.config] = changedPlugins(now.config, to)
 		}
-		if !seen[now.config][name] {
-			continue
-		}
-		if key := publicSecretKey(to.Table(), name); key == "" || !hasDefaultSecret(to, key) || hasDefaultSecret(now.config, key) {
+		if seen[now.config][name] {
 			errs = append(errs, s.apply(ctx, e, now.config, to))
-		} else if s.shouldRun(e, listOf(to)) { // otherwise Sync is about to stop it
-			errs = append(errs, named(name, fmt.Errorf("%s would return to its publicly known default, so anyone could log in; set your own secret in the configuration file, or unload the plugin first", key)))
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// publicSecretKey returns the key of the plugin's secret that has a publicly known default, or "" if it has none.
-func publicSecretKey(table *config.Table, plugin string) string {
-	for _, k := range table.Keys() {
-		if k.Plugin == plugin && k.Sole && k.Type == config.SecretT && k.Default != "" {
-			return k.Name
-		}
-	}
-	return ""
-}
-
-// hasDefaultSecret reports whether the default of a secret is in effect.
-func hasDefaultSecret(cfg *config.Config, key string) bool {
-	origin, _ := cfg.Origin(key)
-	return origin == config.OriginDefault && cfg.Secret(key).Reveal() != ""
 }
 
 // changedPlugins returns the plugins whose keys differ between two configurations.

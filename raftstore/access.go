@@ -68,6 +68,7 @@ type (
 		Max          int          `json:"max"`
 		NoSuperusers bool         `json:"no_superusers,omitempty"` // see WithoutSuperusers
 		Revocation   Revocation   `json:"revocation,omitempty"`
+		ConfineAt    int64        `json:"confine_at,omitempty"` // as in putCredential
 	}
 	dropPluginConfig struct {
 		Node   string `json:"node"`
@@ -147,7 +148,7 @@ func (s *Store) PutCredentials(ctx context.Context, creds []Credential, existing
 			return err
 		}
 	}
-	return s.do(ctx, cmdPutCredentials, putCredentials{creds, existing, s.limits.Credentials, ExcludesSuperusers(ctx), revocationOf(ctx)})
+	return s.do(ctx, cmdPutCredentials, putCredentials{creds, existing, s.limits.Credentials, ExcludesSuperusers(ctx), revocationOf(ctx), s.confinementTime(ctx)})
 }
 
 func (s *state) putCredentials(c *putCredentials) (outcome, changes) {
@@ -162,8 +163,14 @@ func (s *state) putCredentials(c *putCredentials) (outcome, changes) {
 		case there && c.Existing == SkipExisting:
 		case c.NoSuperusers && (old.Superuser || cred.Superuser):
 			return isSuperuser, 0
-		default:
+		case there:
 			ch |= next.replaceCredential(batch, old, cred, c.Revocation)
+		default:
+			confined, ok := next.lists.confineNewUser(cred.ID, c.ConfineAt, c.Max)
+			if !ok {
+				return tooMany, 0
+			}
+			ch |= confined | next.replaceCredential(batch, old, cred, c.Revocation)
 		}
 	}
 	*s = next

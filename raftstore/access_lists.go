@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/fold"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
@@ -51,9 +52,40 @@ func (l *AccessList) isOrphaned() bool { return l != nil && l.Orphaned }
 type confinementKey struct{}
 
 // WithConfinement returns a context whose edits cannot end a user's confinement: a list that loses its last allow rule becomes Confined,
-// and a deletion leaves it empty.
+// and a deletion leaves it empty. Once a list has confined a user, a credential that is added without a list also gets such an empty one.
 func WithConfinement(ctx context.Context) context.Context {
 	return context.WithValue(ctx, confinementKey{}, true)
+}
+
+// ConfinesNewUsers reports whether a credential that is added with ctx starts confined, unless it has a list.
+func (s *Store) ConfinesNewUsers(ctx context.Context) bool {
+	return ctx.Value(confinementKey{}) != nil && s.fsm.view().lists.HasConfined && s.HasLevel(featurelevel.Confinement)
+}
+
+// confinementTime returns the field ConfineAt of a command that writes credentials. The writer decides, because a node that has applied
+// the log with an earlier release may lack the mark HasConfined.
+func (s *Store) confinementTime(ctx context.Context) int64 {
+	if s.ConfinesNewUsers(ctx) {
+		return time.Now().UnixNano()
+	}
+	return 0
+}
+
+// confineNewUser gives a user that is about to be added the empty, confining list, unless at is 0 or the user has a list. It reports
+// false if there are already limit lists.
+func (t *listTable) confineNewUser(username string, at int64, limit int) (ch changes, ok bool) {
+	if at == 0 {
+		return 0, true
+	}
+	switch old, there := tree.Get(t.byName, username); {
+	case there && !old.Orphaned:
+		return 0, true
+	case !there && tree.Len(t.byName) >= limit:
+		return 0, false
+	}
+	t.put(&AccessList{Username: username, Rules: []AccessRule{}, Confined: true})
+	t.Changed = max(t.Changed, at)
+	return changed(AccessLists), true
 }
 
 // ListEdit says how [Store.EditAccessLists] applies the given lists. The edits that read the stored list are commands
@@ -82,6 +114,8 @@ type listTable struct {
 type listMarks struct {
 	Changed   int64  `json:"changed"`   // Unix time in nanoseconds of the last edit
 	Demotions uint64 `json:"demotions"` // how many times a superuser has lost the flag or was deleted
+	// HasConfined means that the list of some user has ever confined it.
+	HasConfined bool `json:"has_confined,omitempty"`
 }
 
 // editLists is the body of cmdEditLists.
@@ -92,6 +126,8 @@ type editLists struct {
 	Max      int           `json:"max"`
 	MaxRules int           `json:"max_rules"`
 	Confines bool          `json:"confines,omitempty"` // see WithConfinement
+	// ConfinesAll extends Confines to the list of AllClients.
+	ConfinesAll bool `json:"confines_all,omitempty"`
 }
 
 // CheckAccessList returns an error that wraps [ErrInvalid] if the store does not accept l.
@@ -115,7 +151,10 @@ func (s *Store) EditAccessLists(ctx context.Context, edit ListEdit, lists ...*Ac
 			return err
 		}
 	}
-	return s.do(ctx, cmdEditLists, editLists{edit, lists, time.Now().UnixNano(), s.limits.Credentials, MaxListRules, ctx.Value(confinementKey{}) != nil})
+	confines := ctx.Value(confinementKey{}) != nil
+	return s.do(ctx, cmdEditLists, editLists{
+		edit, lists, time.Now().UnixNano(), s.limits.Credentials, MaxListRules, confines, confines && s.HasLevel(featurelevel.Confinement),
+	})
 }
 
 func (t *listTable) edit(c *editLists) (outcome, changes) {
@@ -136,7 +175,7 @@ func (t *listTable) edit(c *editLists) (outcome, changes) {
 		case there && c.Edit == RemoveTopics:
 			l.Rules = old.without(l.Rules, func(a, b AccessRule) bool { return a.Topic == b.Topic })
 		}
-		staysConfined := c.Confines && l.Username != AllClients && old.Confines()
+		staysConfined := c.Confines && (l.Username != AllClients || c.ConfinesAll) && old.Confines()
 		isDeletion := c.Edit == DeleteLists || c.Edit == RemoveTopics && (!there || len(l.Rules) == 0)
 		l.Confined = (l.Confined || staysConfined) && !l.HasAllowRule()
 		switch {
@@ -167,6 +206,7 @@ func (t *listTable) put(l *AccessList) {
 	if l.IsDeleted() {
 		t.deleted++
 	}
+	t.HasConfined = t.HasConfined || l.Username != AllClients && l.Confines()
 	t.byName = tree.Put(t.byName, l.Username, l)
 	if folded := fold.Name(l.Username); folded != l.Username {
 		t.spellings = tree.Put(t.spellings, pairKey(folded, l.Username), l.Username)
@@ -275,6 +315,7 @@ func (s *Store) PutDeviceUser(ctx context.Context, c Credential, when When, was 
 	}
 	return s.do(ctx, cmdPutCredential, putCredential{
 		Cred: c, When: when, Max: s.limits.Credentials, Was: was, SetSuperuser: true, NoSuperusers: ExcludesSuperusers(ctx), Revocation: revocationOf(ctx),
+		ConfineAt: s.confinementTime(ctx),
 	})
 }
 

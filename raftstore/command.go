@@ -61,6 +61,8 @@ const (
 
 	cmdDeleteDeviceUsers kind = 64
 
+	cmdNoteConfigured kind = 88
+
 	skippable kind = 0x80
 )
 
@@ -141,6 +143,7 @@ type (
 		NoSuperusers bool `json:"no_superusers,omitempty"` // see WithoutSuperusers
 
 		Revocation Revocation `json:"revocation,omitempty"`
+		ConfineAt  int64      `json:"confine_at,omitempty"` // Unix nanoseconds; see listTable.confineNewUser
 	}
 	deleteCredential struct {
 		Kind         string `json:"kind"`
@@ -237,6 +240,8 @@ func decode(b []byte) (decoded, error) {
 		d.body = new(putCredentials)
 	case cmdDeleteDeviceUsers:
 		d.body = new(deleteDeviceUsers)
+	case cmdNoteConfigured:
+		d.body = new(noteConfigured)
 	case cmdPutAccessRules:
 		d.body = new(putAccessRules)
 	case cmdEditLists:

@@ -22,6 +22,7 @@ const (
 	rowSuperuser = 1 << iota
 	rowScram
 	rowVersion
+	rowOlderLogins
 )
 
 // appendField keeps nil and an empty field apart, because snapshots do.
@@ -56,6 +57,9 @@ func packCredential(c Credential) credentialRow {
 	if c.Superuser {
 		row[0] |= rowSuperuser
 	}
+	if c.HasOlderLogins {
+		row[0] |= rowOlderLogins
+	}
 	if c.Scram != nil {
 		row[0] |= rowScram
 		row = appendField(row, c.Scram.StoredKey)
@@ -72,7 +76,7 @@ func packCredential(c Credential) credentialRow {
 // unpack returns the credential, whose slices must not be modified.
 func (r credentialRow) unpack(kind, id string) Credential {
 	flags, rest := r[0], r[1:]
-	c := Credential{Kind: kind, ID: id, Superuser: flags&rowSuperuser != 0}
+	c := Credential{Kind: kind, ID: id, Superuser: flags&rowSuperuser != 0, HasOlderLogins: flags&rowOlderLogins != 0}
 	c.Algo = string(rest.cutField())
 	c.Salt = rest.cutField()
 	hash := append(make([]byte, 0, 256), rest.cutField()...)

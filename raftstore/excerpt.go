@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+
+	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
 // An Excerpt is the part of a node's metadata that decides whether a configuration can start: settings, plugin states, access rules
-// and tenants. It has no accounts, and no rules or sinks that a plugin would begin to run.
+// and tenants. Its only accounts are the admin users with the default password, and it has no rules or sinks that a plugin would begin to run.
 type Excerpt struct {
 	IsClustered bool // the node has other members
 
@@ -16,9 +18,16 @@ type Excerpt struct {
 }
 
 func newExcerpt(st *state, node string, sealKey []byte, members int) *Excerpt {
+	var users tree.Map[User]
+	tree.Walk(st.users, 0, func(name string, u User) bool {
+		if u.Check(DefaultPassword) {
+			users = tree.Put(users, name, u)
+		}
+		return true
+	})
 	return &Excerpt{
 		IsClustered: members > 1,
-		tables:      &state{config: st.config, states: st.states, plugins: st.plugins, access: st.access, lists: st.lists, tenants: st.tenants},
+		tables:      &state{config: st.config, states: st.states, plugins: st.plugins, access: st.access, lists: st.lists, tenants: st.tenants, users: users},
 		from:        &backupRecord{Node: node, SealKey: sealKey},
 	}
 }

@@ -22,6 +22,9 @@ var cheapHashes string
 // DefaultPassword is the well-known password of the initial admin user.
 const DefaultPassword = "public"
 
+// LockedHash takes the place of a default password that has ended. It is a valid hash that no known password matches.
+const LockedHash Hash = "$2a$04$locked................locked........................."
+
 // passwordCost returns the bcrypt cost of a new hash. A check then takes about 50 ms. No cost can protect the default password, which
 // is anybody's first guess, and which each start checks for.
 func passwordCost(password string) int {
@@ -69,6 +72,9 @@ type Credential struct {
 	Superuser bool `json:"superuser,omitempty"`
 	// Version changes when a write ends the logins that were made with the credential; see [Revocation]. The store sets it.
 	Version uint32 `json:"version,omitempty"`
+	// HasOlderLogins means that a password was replaced since Version changed, so a client may still be logged in with an earlier one. A
+	// writer sets it, at featurelevel.WithdrawnCredentials, and the store clears it.
+	HasOlderLogins bool `json:"older_logins,omitempty"`
 }
 
 // ScramIterations is the SCRAM iteration count, the minimum that RFC 7677 allows.

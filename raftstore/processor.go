@@ -81,6 +81,8 @@ func apply(s *state, entry []byte) (*state, outcome, changes) {
 		}
 	case *deleteDeviceUsers:
 		out, ch = n.deleteDeviceUsers(b)
+	case *noteConfigured:
+		n.noteConfigured(*b)
 	case *putCredentials:
 		out, ch = n.putCredentials(b)
 	case *putAccessRules:
@@ -330,10 +332,16 @@ func (s *state) putCredential(c *putCredential) (outcome, changes) {
 	case !there && tree.Len(s.creds) >= c.Max:
 		return tooMany, 0
 	}
-	if there && !c.SetSuperuser {
+	confined, ok := changes(0), true
+	if !there {
+		confined, ok = s.lists.confineNewUser(c.Cred.ID, c.ConfineAt, c.Max)
+	} else if !c.SetSuperuser {
 		c.Cred.Superuser = old.Superuser
 	}
-	return done, s.replaceCredential(nil, old, c.Cred, c.Revocation)
+	if !ok {
+		return tooMany, 0
+	}
+	return done, confined | s.replaceCredential(nil, old, c.Cred, c.Revocation)
 }
 
 // putMember stores a member's row. Node names must be unique.

@@ -187,6 +187,7 @@ func (s *state) write(w *streamWriter) {
 	})
 	s.walkCredentials(0, func(c Credential) bool { return w.record(recCredential, c) })
 	s.retired.write(w)
+	s.writeConfigured(w)
 	s.access.write(w)
 	s.lists.write(w)
 	s.streams.write(w)
@@ -293,6 +294,8 @@ func (s *state) read(batch *tree.Batch, t record, j []byte) error {
 		return readInto(j, func(p pluginRecord) { s.plugins = tree.Put(s.plugins, pairKey(p.Node, p.Plugin), p.Pairs) })
 	case recCredential:
 		return readInto(j, func(c Credential) { s.storeCredentialIn(batch, c) })
+	case recConfigured:
+		return readInto(j, s.noteConfigured)
 	case recRetired:
 		return readInto(j, s.retired.put)
 	case recAccessUsed, recAccessRules:

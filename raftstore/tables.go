@@ -140,6 +140,7 @@ type state struct {
 	plugins       tree.Map[[]Pair]        // by node, 0, plugin
 	creds         tree.Map[credentialRow] // by kind, 0, ID
 	retired       retiredTable
+	configured    tree.Map[struct{}] // by kind, 0, name
 	access        accessTable
 	lists         listTable
 	streams       streamTable

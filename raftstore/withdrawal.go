@@ -36,8 +36,9 @@ func revocationOf(ctx context.Context) Revocation {
 func (s *state) replaceCredential(batch *tree.Batch, old, c Credential, r Revocation) changes {
 	ch := changed(Credentials) | s.lists.noteSuperuser(old.Superuser, c.Superuser)
 	isDemoted := old.Superuser && !c.Superuser
-	c.Version = old.Version
+	c.Version, c.HasOlderLogins = old.Version, old.ID != "" && (old.HasOlderLogins || c.HasOlderLogins)
 	if r == RevokeLogins || r == RevokeIfDemoted && isDemoted {
+		c.HasOlderLogins = false
 		// Unlike a counter in the row, the clock also differs from the version of a deleted user with the same name.
 		if c.Version = uint32(s.clock); c.Version == old.Version {
 			c.Version++

@@ -207,7 +207,7 @@ func (s *Store) PutCredential(ctx context.Context, c Credential, when When) erro
 		return err
 	}
 	return s.do(ctx, cmdPutCredential, putCredential{
-		Cred: c, When: when, Max: s.limits.Credentials, NoSuperusers: ExcludesSuperusers(ctx), Revocation: revocationOf(ctx),
+		Cred: c, When: when, Max: s.limits.Credentials, NoSuperusers: ExcludesSuperusers(ctx), Revocation: revocationOf(ctx), ConfineAt: s.confinementTime(ctx),
 	})
 }
 

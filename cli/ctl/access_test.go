@@ -52,7 +52,8 @@ func TestAccessCommands(t *testing.T) {
 		{args: "users import @users --existing skip", want: "0 new, 0 replaced, 2 skipped"},
 		{args: "users export", want: `"'=bob","$foreign$sha256$`},
 		{args: "users export @out.json", want: "contains password hashes"},
-		{args: "users import @out.json --existing replace", want: "0 new, 2 replaced"},
+		{args: "users import @out.json --existing replace", fail: "--disconnect or --keep-connections"},
+		{args: "users import @out.json --existing replace --keep-connections", want: "0 new, 2 replaced"},
 		{args: "clientid import @users", want: "columns clientid and password", fail: "nothing was imported"},
 		{args: "plugins load auth_username --all-nodes", want: "loaded plugin auth_username on emqx@127.0.0.1"},
 		{args: "auth test --user ann", want: "login  allow   auth_username"},
@@ -66,8 +67,11 @@ func TestAccessCommands(t *testing.T) {
 		{args: "config unset mqtt.allow_anonymous", want: `emqx@127.0.0.1 now uses "true"`},
 
 		{args: "banned add username eve"},
-		{args: "banned add username eve --until 2099-01-02", want: "expires at 2099-01-02 00:00:00 and replaces a permanent ban"},
-		{args: "banned add username eve --until 1h --disconnect", want: "replaces a ban until 2099-01-02 00:00:00"},
+		{args: "banned add username eve --until 2099-01-02", want: "its longer ban stays in effect"},
+		{args: "banned list", want: "never"},
+		{args: "banned add username mallory --until 1h"},
+		{args: "banned add username mallory --until 2099-01-02", want: "expires at 2099-01-02 00:00:00"},
+		{args: "banned add username mallory --until 1h --disconnect", want: "its longer ban stays in effect"},
 		{args: "banned add client_id pump1 --disconnect --until 1h", want: "disconnected"},
 		{args: "clients list", want: "no clients"},
 	} {

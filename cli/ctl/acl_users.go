@@ -46,6 +46,9 @@ func (s *session) listCommands() []*cobra.Command {
 		group("all-clients", "Manage the list of rules that is checked after a user's own",
 			leaf("show", "Show the rules for all clients", func(cmd *cobra.Command, _ []string) error {
 				a, err := apiclient.Fetch[lacewing.CommonAccess](s.Lacewing.GetCommonAccess(cmd.Context()))
+				if a.Value.Confined {
+					note(cmd, "every client stays confined; to end that, run: lacewing ctl acl all-clients delete --unconfine")
+				}
 				return s.show(cmd, a.Raw, err, func() error { return s.printList(cmd, a.Value.Rules) })
 			}),
 			s.aclCommonChange("set <rule>...", "Replace the rules for all clients", 1),
@@ -152,6 +155,7 @@ func (s *session) aclUserSet() *cobra.Command {
 // aclCommonChange returns a command that replaces the list for all clients with its arguments, of which it needs least.
 func (s *session) aclCommonChange(use, short string, least int) *cobra.Command {
 	var flags ruleChange
+	var unconfine bool
 	c := leaf(use, short, func(cmd *cobra.Command, args []string) error {
 		rules, err := parseListRules(args)
 		switch {
@@ -160,9 +164,10 @@ func (s *session) aclCommonChange(use, short string, least int) *cobra.Command {
 		case flags.dryRun:
 			return s.aclDryRun(cmd, lacewing.AccessDryRunRequest{AllClients: &lacewing.CommonAccess{Rules: rules}, Limit: &flags.limit})
 		}
-		a, err := apiclient.Fetch[lacewing.UserAccessApplied](s.Lacewing.PutCommonAccess(cmd.Context(), lacewing.CommonAccess{Rules: rules}))
+		a, err := apiclient.Fetch[lacewing.UserAccessApplied](s.Lacewing.PutCommonAccess(cmd.Context(), lacewing.CommonAccess{Rules: rules, Unconfine: unconfine}))
 		return s.reportLists(cmd, a.Value, err, "the list for all clients now has "+count(len(rules), "rule"))
 	})
+	c.Flags().BoolVar(&unconfine, "unconfine", false, "if no allow rule is left, let clients use every topic that no other rule denies")
 	if least > 0 {
 		withSettings(c, least)
 	}

@@ -34,9 +34,7 @@ func (s *session) bannedCommand() *cobra.Command {
 			}
 			if at > 0 {
 				ban.Until = new(time.Unix(at, 0))
-			}
-			if expiry, err = s.describeBanExpiry(cmd.Context(), as, who, at); err != nil {
-				return err
+				expiry = "; the ban expires at " + ban.Until.Format(time.DateTime)
 			}
 		}
 		a, err := apiclient.Fetch[lacewing.BanApplied](s.Lacewing.CreateBan(cmd.Context(), ban))
@@ -44,6 +42,9 @@ func (s *session) bannedCommand() *cobra.Command {
 			return err
 		}
 		notePending(cmd, a.Value.PendingNodes)
+		if a.Value.KeptLonger {
+			expiry = "; its longer ban stays in effect"
+		}
 		if !*ban.Disconnect {
 			return s.report(cmd, "banned %s %s%s", as, who, expiry)
 		}
@@ -107,22 +108,6 @@ func parseBanTarget(kind, value string) (v3.BanKind, string, error) {
 		value = ipaddr.Canonical(value)
 	}
 	return as, value, nil
-}
-
-// describeBanExpiry returns the end of the report about a ban with an expiry time, which may shorten an existing ban.
-func (s *session) describeBanExpiry(ctx context.Context, as v3.BanKind, who string, at int64) (string, error) {
-	if at <= 0 {
-		return "", nil
-	}
-	report := "; the ban expires at " + time.Unix(at, 0).Format(time.DateTime)
-	previous, err := s.findBan(ctx, as, who)
-	switch {
-	case previous == nil:
-		return report, err
-	case formatExpiry(previous.Until) == "never":
-		return report + " and replaces a permanent ban", nil
-	}
-	return report + " and replaces a ban until " + formatExpiry(previous.Until), nil
 }
 
 // findBan returns a ban, or nil. The API has no lookup, and deleting a missing ban succeeds.

@@ -128,7 +128,7 @@ func TestChecklistItems(t *testing.T) {
 		settings, command, want string
 		code                    int
 	}{
-		{"listener.tcp.internal=127.0.0.1:0", "", "topics=failed", exitNotReady},
+		{"listener.tcp.internal=127.0.0.1:0 zone.internal.enable_acl=off", "", "topics=failed", exitNotReady},
 		{"plugins.loaded=auth_username,sn mqtt.sn.port=127.0.0.1:0 mqtt.sn.username=ann mqtt.sn.password=secret", "", "anonymous=failed client_ids=failed", exitNotReady},
 		{"", "admins add ops public", "known_credentials=failed", exitNotReady},
 		{"zone.lax.enable_acl=off", "tenants add acme --zone lax", "topics=failed", exitNotReady},

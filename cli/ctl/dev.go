@@ -30,6 +30,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/shell"
+	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // devHost is the address of all nodes of a development cluster. The nodes differ by port, because not every system has
@@ -261,6 +262,9 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 			key, _, _ := strings.Cut(l, " = ")
 			own[key] = true
 		}
+		if !d.statesPassword(set) {
+			lines = append(lines, config.AdminPasswordKey+" = public") // it would end with the first user
+		}
 		for _, s := range set {
 			key, value, is := strings.Cut(s, "=")
 			key = strings.TrimSpace(key)
@@ -281,6 +285,12 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 	return nil
 }
 
+// statesPassword reports whether --set or the file of --config has the admin password.
+func (d *devCluster) statesPassword(set []string) bool {
+	cfg, _ := config.LoadValid(node.Table(), config.LoadOptions{File: d.config, Set: set}) // the nodes report the faults
+	return cfg.IsSet(config.AdminPasswordKey)
+}
+
 // configure passes settings to a node: as its file, or as flags that take precedence over the file of --config.
 func (d *devCluster) configure(n *devNode, lines []string) error {
 	if d.config == "" {
@@ -298,7 +308,7 @@ func (d *devCluster) configure(n *devNode, lines []string) error {
 
 // seed runs the commands that load the files of --apply and --users, and then makes the nodes check those users.
 func (d *devCluster) seed(ctx context.Context, executable string) error {
-	for _, step := range []struct{ flag, file, command string }{{"apply", d.manifest, "apply"}, {"users", d.users, "users import --existing replace"}} {
+	for _, step := range []struct{ flag, file, command string }{{"apply", d.manifest, "apply"}, {"users", d.users, "users import --existing replace --disconnect"}} {
 		if step.file == "" {
 			continue
 		}

@@ -37,16 +37,19 @@ const importAlgorithms = "plain, md5, sha1, sha224, sha256, sha384, sha512 or bc
 
 func (s *session) usersImport(kind lacewing.DeviceUserKind, noun string) *cobra.Command {
 	var existing, algorithm, saltPosition string
-	var dryRun, disconnect bool
+	var dryRun, disconnect, keep bool
 	c := leaf("import <file>", "Add "+noun+"s from a CSV or JSON file", func(cmd *cobra.Command, args []string) error {
 		mode := lacewing.ImportDeviceUsersParamsExisting(existing)
 		if !mode.Valid() {
 			return fmt.Errorf("--existing must be error, skip or replace, not %q", existing)
 		}
 		params := &lacewing.ImportDeviceUsersParams{
-			Kind: &kind, Existing: &mode, DryRun: &dryRun, Disconnect: &disconnect,
+			Kind: &kind, Existing: &mode, DryRun: &dryRun,
 			Algorithm:    optional[lacewing.ImportDeviceUsersParamsAlgorithm](strings.ReplaceAll(strings.ToLower(algorithm), "-", "")),
 			SaltPosition: optional[lacewing.ImportDeviceUsersParamsSaltPosition](strings.ToLower(saltPosition)),
+		}
+		if keep || cmd.Flags().Changed("disconnect") {
+			params.Disconnect = &disconnect
 		}
 		switch {
 		case params.Algorithm != nil && !params.Algorithm.Valid():
@@ -94,6 +97,8 @@ func (s *session) usersImport(kind lacewing.DeviceUserKind, noun string) *cobra.
 	c.Flags().StringVar(&algorithm, "algorithm", "", "`NAME` of the file's hashes: "+importAlgorithms)
 	c.Flags().StringVar(&saltPosition, "salt-position", "", "`POSITION` of the salt in the file's hashes: prefix, suffix or disable")
 	c.Flags().BoolVar(&disconnect, "disconnect", false, "disconnect the clients of the "+noun+"s that are replaced")
+	c.Flags().BoolVar(&keep, "keep-connections", false, "leave those clients connected")
+	c.MarkFlagsMutuallyExclusive("disconnect", "keep-connections")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file")
 	return c
 }

@@ -134,7 +134,7 @@ func TestFilesOfEMQX5AreRecognizedAgain(t *testing.T) {
 	c := newContainer(t, keys{mainFile: nodeSection + builtIn, "etc/acl.conf": `{allow, all, all, ["a"]}.`})
 	t.Chdir(c.dir)
 	c.restart()
-	o, out := c.options(testkit.Pairs(testkit.NodeSettings())...), &strings.Builder{}
+	o, out := c.options(testkit.Pairs(testkit.WithoutPassword(testkit.NodeSettings()))...), &strings.Builder{}
 	o.File = mainFile
 	_, err := node.Check(t.Context(), Prepare(table(), o), out)
 	if log := c.log.String() + out.String(); err != nil || strings.Contains(log, "not in use") || strings.Contains(log, "restrictions are gone") {

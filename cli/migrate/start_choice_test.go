@@ -123,7 +123,7 @@ func TestRuntimeRestrictionsMeetAFileOfEMQX5(t *testing.T) {
 		c.write("etc/base.hocon", "mqtt.max_inflight = 3")
 		// Private listeners would be restrictions too. The start must end before it opens any.
 		set := []string{"cluster.listen=off"}
-		for key := range testkit.NodeSettings() {
+		for key := range testkit.WithoutPassword(testkit.NodeSettings()) {
 			if strings.Contains(key, "listener.") && key != "listener.tcp.internal" {
 				set = append(set, key+"=0.0.0.0:0")
 			}

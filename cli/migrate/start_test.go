@@ -64,7 +64,7 @@ func (c *container) restart(set ...string) {
 		nodetest.Close(c, c.node)
 	}
 	load := func() (*config.Config, error) {
-		return c.load(append(testkit.Pairs(testkit.NodeSettings()), set...)...)
+		return c.load(append(testkit.Pairs(testkit.WithoutPassword(testkit.NodeSettings())), set...)...)
 	}
 	cfg, err := load()
 	testkit.Must(c, err)
@@ -77,7 +77,7 @@ func (c *container) wantLoss(set []string, all ...string) {
 	if c.node != nil {
 		nodetest.Close(c, c.node)
 	}
-	cfg, err := c.load(append(testkit.Pairs(testkit.NodeSettings()), set...)...)
+	cfg, err := c.load(append(testkit.Pairs(testkit.WithoutPassword(testkit.NodeSettings())), set...)...)
 	testkit.Must(c, err)
 	c.node = nil
 	if _, err = nodetest.TryRun(c, node.Options{Config: cfg}); node.ExitCode(err) != node.ExitConfig {

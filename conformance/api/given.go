@@ -160,7 +160,7 @@ func (w *scene) give(ctx context.Context, state string) error {
 		w.after(call{method: http.MethodDelete, path: own + "delayed?filter=cmd/" + id})
 		return w.do(ctx, call{method: http.MethodPost, path: own + "publish", body: object("topic", "$delayed/3600/cmd/"+id, "payload", "stop", "qos", 1)})
 	case "empty_common_access":
-		w.after(call{method: http.MethodPut, path: own + "acl/all_clients", body: object("rules", []any{})})
+		w.after(call{method: http.MethodPut, path: own + "acl/all_clients", body: object("rules", []any{}, "unconfine", true)})
 		return nil
 	case "rejection":
 		w.t.receiver()

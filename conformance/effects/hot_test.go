@@ -30,7 +30,6 @@ type hotKey struct {
 	first   bool      // it is seen once: the first look of a monitor
 	timed   bool      // it is seen within a span of time: a busy machine may need more than one look
 	alone   bool      // not to be set together with others: it disturbs what they observe
-	zones   map[string]swap
 }
 
 // v2Key is a name that v2 has for the key. Empty fields are as in v3.
@@ -38,9 +37,6 @@ type v2Key struct{ key, value, shown, reset string }
 
 // setting is a key of the broker and its value; $ stands for the zone.
 type setting struct{ key, value string }
-
-// swap is for a zone that has another default.
-type swap struct{ value, shown, reset, was, now string }
 
 // of returns the key in a zone; keys without zone are as they are.
 func (k hotKey) of(zone string) hotKey {
@@ -50,9 +46,6 @@ func (k hotKey) of(zone string) hotKey {
 		p = append(p, setting{strings.Replace(s.key, "$", zone, 1), s.value})
 	}
 	k.prepare = p
-	if s, ok := k.zones[zone]; ok {
-		k.value, k.shown, k.reset, k.was, k.now = s.value, s.shown, s.reset, s.was, s.now
-	}
 	return k
 }
 

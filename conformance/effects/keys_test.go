@@ -127,7 +127,6 @@ func zoneKeys() []hotKey {
 	anonymous := hotKey{key: "zone.$.allow_anonymous", value: "false", shown: "false", reset: "true", bad: "maybe", was: "code 0", now: "code 5",
 		alone: true, observe: func(w *world) string { return code(w.refused(hello{})) }}
 	keys := []hotKey{anonymous, {key: "zone.$.enable_acl", value: "off", shown: "false", reset: "on", bad: "maybe", was: "code 135", now: "code 16", alone: true,
-		zones:   map[string]swap{"internal": {"on", "true", "off", "code 16", "code 135"}},
 		observe: func(w *world) string { return w.publishes("denied/x") }}}
 	for _, pair := range [][]hotKey{
 		both("acl_deny_action", "acl_deny_action", hotKey{alone: true, value: "disconnect", shown: "disconnect", reset: "ignore", bad: "bite", was: "alive", now: "closed",

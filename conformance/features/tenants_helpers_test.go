@@ -27,7 +27,7 @@ func (s site) standalone() *nodetest.Broker { return s.near.(*nodetest.Broker) }
 // onOneAndTwoNodes runs a test on a standalone node and on a cluster. Both have the tenants acme and bolt, each with a listener of its
 // name.
 func onOneAndTwoNodes(t *testing.T, kind clustertest.Kind, test func(site), settings ...string) {
-	settings = append(settings, "auth.user.anonymous=ignore", "mqtt.allow_anonymous=true", "listener.tcp.internal=127.0.0.1:0",
+	settings = append(settings, "auth.user.anonymous=ignore", "mqtt.allow_anonymous=true", "listener.tcp.internal=127.0.0.1:0", "zone.internal.enable_acl=off",
 		"listener.tcp.acme=127.0.0.1:0", "listener.tcp.acme.tenant=acme", "listener.tcp.bolt=127.0.0.1:0", "listener.tcp.bolt.tenant=bolt")
 	withTenants := func(s site) {
 		s.ctl("created tenant acme", "tenants", "add", "acme")

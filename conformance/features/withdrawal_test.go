@@ -61,7 +61,9 @@ func TestWithdrawnCredentialsDisconnect(t *testing.T) {
 			{"third", []string{"users", "superuser", "pump", "off"}, false},
 			{"third", []string{"users", "superuser", "pump", "on"}, true},
 			{"third", []string{"users", "superuser", "pump", "off", "--keep-connections"}, true},
-			{"third", []string{"users", "import", file, "--existing", "replace"}, true},
+			{"third", []string{"users", "import", file, "--existing", "replace", "--keep-connections"}, true},
+			{"imported", []string{"users", "update", "pump", "imported"}, false}, // a client may have the older password
+			{"imported", []string{"users", "update", "pump", "imported"}, true},
 			{"imported", []string{"users", "import", file, "--existing", "replace", "--disconnect"}, false},
 			{"imported", []string{"banned", "add", "username", "pump", "--keep-connections"}, true},
 			{"", []string{"banned", "delete", "username", "pump"}, true},

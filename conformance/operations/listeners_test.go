@@ -383,7 +383,7 @@ func TestLikelyMistakesInSettingsAreReported(t *testing.T) {
 			{"set dashboard.default_user.login=root", "no effect until a node starts"},
 			{"set zone.spare.max_inflight=10", "a zone that does not exist"},
 			{"set zone.external.max_inflihgt=10", "unknown key"},
-			{"set listener.tcp.a=127.0.0.1:2000 listener.tcp.a.zone=internal listener.tcp.b=2001", ""},
+			{"set listener.tcp.a=127.0.0.1:2000 listener.tcp.a.zone=internal zone.internal.enable_acl=off listener.tcp.b=2001", ""},
 			{"set listener.tcp.a=2000", "its zone internal checks no access rules"},
 			{"set listener.tcp.b.zone=internal", "listener.tcp.b can be reached from other hosts"},
 		} {

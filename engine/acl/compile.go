@@ -205,7 +205,7 @@ func compileSelector(t *term, s spelling) (selector, *fault) {
 	case "ipaddr":
 		if arg.kind == text {
 			if n, ok := ipaddr.ParseRange(arg.word); ok {
-				return network(n), nil
+				return newNetwork(n, s), nil
 			}
 			return nil, arg.fault("%s is not an IP address or a CIDR range", clip(arg))
 		}

@@ -65,7 +65,7 @@ func appendNetworks(all []netip.Prefix, selectors ...selector) []netip.Prefix {
 	for _, s := range selectors {
 		switch s := s.(type) {
 		case network:
-			all = append(all, netip.Prefix(s))
+			all = append(all, s.prefix)
 		case anyOf:
 			all = appendNetworks(all, s...)
 		case allOf:

@@ -57,7 +57,7 @@ func (r *Rules) Add(u Rule) error {
 		all = append(all, named{name: u.ClientID, clientID: true, spelling: spelling})
 	}
 	if u.Network.IsValid() {
-		all = append(all, network(ipaddr.PlainRange(u.Network)))
+		all = append(all, newNetwork(ipaddr.PlainRange(u.Network), spelling))
 	}
 	switch len(all) {
 	case 0:

@@ -17,7 +17,6 @@ type selector interface {
 
 type (
 	anyClient struct{}
-	network   netip.Prefix
 	inZone    string
 	allOf     []selector
 	anyOf     []selector
@@ -109,8 +108,18 @@ func (h having) is(c *engine.ClientInfo) bool {
 
 func (anyClient) is(*engine.ClientInfo) bool { return true }
 
+// network selects the clients with an address in a range.
+type network struct {
+	prefix     netip.Prefix
+	needsLocal bool // it is the loopback range of an allow rule, which means the programs on this machine
+}
+
+func newNetwork(prefix netip.Prefix, s spelling) network {
+	return network{prefix, s == exactly && prefix.Addr().IsLoopback()}
+}
+
 func (n network) is(c *engine.ClientInfo) bool {
-	return netip.Prefix(n).Contains(ipaddr.Plain(c.Peer.Addr()))
+	return n.prefix.Contains(ipaddr.Plain(c.Peer.Addr())) && !(n.needsLocal && c.FalseLoopback)
 }
 
 func (z inZone) is(c *engine.ClientInfo) bool { return c.Zone == string(z) }

@@ -213,7 +213,7 @@ func (l *Listener) handshake(nc net.Conn, o *setup, info *engine.ConnInfo, t *tu
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errHandshake, err)
 		}
-		recordPeerCert(info, c.tls.ConnectionState())
+		l.tls.recordPeerCert(info, c.tls.ConnectionState())
 	}
 	if o.Upgrader != nil {
 		c.rest, err = collect(c.conn(), func(got []byte) (used int, err error) {

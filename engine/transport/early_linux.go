@@ -285,7 +285,7 @@ func (s *sock) afterHandshakeStep(h *handshake, more bool) {
 		s.endEarly(h.err)
 		s.closeGracefully(nil)
 	default:
-		recordPeerCert(&e.info, h.tls.ConnectionState())
+		e.ln.tls.recordPeerCert(&e.info, h.tls.ConnectionState())
 		h.wire.lend(e.got)
 		e.got = nil
 		if s.proceed() && s.feed(nil) != engine.ReadOn {

@@ -299,9 +299,10 @@ func openSSLName(iana string) string {
 
 // recordPeerCert stores the verified client certificate in info. A certificate from a PROXY header takes precedence,
 // because the TLS peer is then the load balancer.
-func recordPeerCert(info *engine.ConnInfo, cs tls.ConnectionState) {
+func (c *certificates) recordPeerCert(info *engine.ConnInfo, cs tls.ConnectionState) {
 	if info.PeerCert == nil && len(cs.VerifiedChains) > 0 {
 		info.PeerCert = peerCertOf(cs.VerifiedChains[0][0])
+		info.PeerCert.Trust = certfile.NewTrust(cs.VerifiedChains[0], func() *x509.CertPool { return c.config().ClientCAs })
 	}
 }
 

@@ -68,11 +68,12 @@ func (h *handlers) CreateBan(ctx context.Context, r api.CreateBanRequestObject) 
 	if in.Until != nil {
 		ban.Until = max(in.Until.Unix(), 1) // 0 would mean never
 	}
-	if err := h.admin.Access.BanNow(ctx, ban); err != nil {
+	keptLonger, err := access.AddBan(ctx, h.admin.Access, ban)
+	if err != nil {
 		return nil, err
 	}
 	audit.Conclude(ctx)
-	return api.CreateBan200JSONResponse{PendingNodes: h.admin.Cluster.ConfirmAccess(ctx)}, nil
+	return api.CreateBan200JSONResponse{KeptLonger: keptLonger, PendingNodes: h.admin.Cluster.ConfirmAccess(ctx)}, nil
 }
 
 // ListBans implements list_bans.
@@ -168,7 +169,7 @@ func (h *handlers) ImportDeviceUsers(ctx context.Context, r api.ImportDeviceUser
 	// A slow upload may have used up the request's time. What follows has timeouts of its own.
 	status, err := h.admin.UserImports.Start(context.WithoutCancel(ctx), credentialKind(r.Params.Kind), file, access.ImportOptions{
 		Algorithm: string(conv.Deref(r.Params.Algorithm)), SaltPosition: string(conv.Deref(r.Params.SaltPosition)),
-		Existing: conv.Deref(r.Params.Existing), DryRun: conv.Deref(r.Params.DryRun), Disconnect: conv.Deref(r.Params.Disconnect),
+		Existing: conv.Deref(r.Params.Existing), DryRun: conv.Deref(r.Params.DryRun), Disconnect: r.Params.Disconnect,
 	})
 	return api.ImportDeviceUsers202JSONResponse(status), err
 }

@@ -36,11 +36,11 @@ func (h *handlers) DeleteUserAccess(ctx context.Context, r api.DeleteUserAccessR
 // GetCommonAccess implements get_common_access.
 func (h *handlers) GetCommonAccess(context.Context, api.GetCommonAccessRequestObject) (api.GetCommonAccessResponseObject, error) {
 	l, _ := h.admin.Lists.List(access.AllClients) // it is empty until it is stored
-	return api.GetCommonAccess200JSONResponse{Rules: l.Rules, Etag: l.Etag}, nil
+	return api.GetCommonAccess200JSONResponse{Rules: l.Rules, Confined: l.Confined, Etag: l.Etag}, nil
 }
 
 // PutCommonAccess implements put_common_access.
 func (h *handlers) PutCommonAccess(ctx context.Context, r api.PutCommonAccessRequestObject) (api.PutCommonAccessResponseObject, error) {
-	applied, err := h.admin.Lists.Replace(ctx, api.UserAccess{Username: access.AllClients, Rules: r.Body.Rules})
+	applied, err := h.admin.Lists.ReplaceCommon(ctx, r.Body.Rules, r.Body.Unconfine)
 	return api.PutCommonAccess200JSONResponse(applied), err
 }

@@ -25,7 +25,7 @@ func (h *Handlers) ImportUsers(ctx context.Context, r gen.ImportUsersRequestObje
 	if err != nil {
 		return nil, err
 	}
-	options := access.ImportOptions{Existing: api.ExistingUserReplace,
+	options := access.ImportOptions{Existing: api.ExistingUserReplace, Disconnect: new(false),
 		EMQXField: userfile.PasswordField}
 	if p := r.Params; p.Type != "plain" {
 		translated := h.admin.Cluster.Config().Translation().UserHashes

@@ -50,26 +50,44 @@ type Deleter interface {
 	Delete(ctx context.Context, name, was string) error
 }
 
+// A Keeper is a Deleter with exceptions.
+type Keeper interface {
+	// Keeps reports whether a credential stays, although it is no longer stated. source is its last Credential.Source, or "".
+	Keeps(name, source string) bool
+}
+
+// A Cluster knows which credentials of a [Deleter] any node has stated. A new member thus tells a deleted credential from a missing one.
+type Cluster interface {
+	IsConfigured(kind, name string) bool
+	NoteConfigured(ctx context.Context, kind string, names []string, isStated bool) error
+}
+
 // A Record is what one node knows about the credentials that it has stated. It is safe for concurrent use.
 //
 // A nil *Record remembers nothing, so each call of Apply creates the credentials that are missing.
 type Record struct {
-	path string
+	path    string
+	cluster Cluster
 
 	mu sync.Mutex
+	// unshared has the stated names that the cluster may not know yet, by kind.
+	unshared map[string][]string
 	// verifiers has an entry for each kind and stated name. It is "" if the stored credential has never matched.
+	// The sources of a Keeper follow under its kind and sourcesSuffix.
 	verifiers map[string]map[string]string
 }
 
+const sourcesSuffix = " sources"
+
 // Open reads the record in a file, which need not exist. After an error, the record is empty and usable.
-func Open(path string) (*Record, error) {
-	r := &Record{path: path}
+func Open(path string, cluster Cluster) (*Record, error) {
+	r := &Record{path: path, cluster: cluster}
 	text, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(text, &r.verifiers)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return &Record{path: path}, err
+		return &Record{path: path, cluster: cluster}, err
 	}
 	return r, nil
 }
@@ -81,7 +99,7 @@ func (r *Record) Forget() error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.verifiers = nil
+	r.verifiers, r.unshared = nil, nil
 	return os.RemoveAll(r.path)
 }
 
@@ -93,14 +111,19 @@ func (r *Record) Apply(ctx context.Context, s Store, stated []Credential, log *s
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	a.cluster, a.sources = r.cluster, map[string]string{}
 	maps.Copy(a.known, r.verifiers[s.Kind()])
+	maps.Copy(a.sources, r.verifiers[s.Kind()+sourcesSuffix])
 	err := a.run(ctx, stated)
-	if maps.Equal(a.known, r.verifiers[s.Kind()]) {
+	if _, deletes := s.(Deleter); deletes && err == nil {
+		r.announce(ctx, s.Kind(), stated)
+	}
+	if maps.Equal(a.known, r.verifiers[s.Kind()]) && maps.Equal(a.sources, r.verifiers[s.Kind()+sourcesSuffix]) {
 		return err
 	}
 	next := map[string]map[string]string{}
 	maps.Copy(next, r.verifiers)
-	next[s.Kind()] = a.known
+	next[s.Kind()], next[s.Kind()+sourcesSuffix] = a.known, a.sources
 	text, _ := json.Marshal(next) // maps of strings have an encoding
 	if writeErr := atomicfile.WriteFile(r.path, text, 0o600); writeErr != nil {
 		// A node with a full disk must still start. The next start finds the credentials in effect, and records them.
@@ -110,10 +133,45 @@ func (r *Record) Apply(ctx context.Context, s Store, stated []Credential, log *s
 	return err
 }
 
+// announce tells the cluster about the stated names, or leaves that to Share. r.mu is held.
+func (r *Record) announce(ctx context.Context, kind string, stated []Credential) {
+	var names []string
+	for _, c := range stated {
+		if !c.IsDefault && !r.cluster.IsConfigured(kind, c.Name) {
+			names = append(names, c.Name)
+		}
+	}
+	if r.unshared == nil {
+		r.unshared = map[string][]string{}
+	}
+	r.unshared[kind] = names
+	r.share(ctx)
+}
+
+// Share repeats what Apply could not tell the cluster, which may have had no leader, or a member of an earlier release.
+func (r *Record) Share(ctx context.Context) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.share(ctx)
+}
+
+func (r *Record) share(ctx context.Context) {
+	maps.DeleteFunc(r.unshared, func(kind string, names []string) bool {
+		for batch := range slices.Chunk(names, 1000) {
+			if r.cluster.NoteConfigured(ctx, kind, batch, true) != nil {
+				return false
+			}
+		}
+		return true
+	})
+}
+
 // An application is one call of [Record.Apply].
 type application struct {
 	Store
+	cluster  Cluster // nil without a record
 	known    map[string]string
+	sources  map[string]string
 	log      *slog.Logger
 	isSynced bool
 }
@@ -128,6 +186,9 @@ func (a *application) run(ctx context.Context, stated []Credential) error {
 			continue
 		}
 		isSeen[c.Name] = true
+		if _, keeps := a.Store.(Keeper); keeps && a.sources != nil {
+			a.sources[c.Name] = c.Source
+		}
 		if err := retryIfChanged(func() error { return a.apply(ctx, c) }); err != nil {
 			return fmt.Errorf("store %q of %s: %w", c.Name, c.Source, err)
 		}
@@ -173,7 +234,7 @@ func (a *application) apply(ctx context.Context, c Credential) error {
 	}
 	stored := a.Lookup(c.Name)
 	exists := stored != ""
-	isNew := !exists && !wasStated
+	isNew := !exists && !wasStated && !a.isKnownToCluster(c.Name)
 	mayReplace := exists && !isUnchanged && (stored == known || c.Replaces != nil && c.Replaces(stored))
 	switch {
 	case exists && c.IsDefault:
@@ -199,8 +260,16 @@ func (a *application) apply(ctx context.Context, c Credential) error {
 	return nil
 }
 
+func (a *application) isKnownToCluster(name string) bool {
+	return a.cluster != nil && a.cluster.IsConfigured(a.Kind(), name)
+}
+
 func (a *application) remove(ctx context.Context, name string) error {
-	if d, deletes := a.Store.(Deleter); deletes && a.known[name] != "" {
+	d, deletes := a.Store.(Deleter)
+	if k, hasExceptions := a.Store.(Keeper); hasExceptions && k.Keeps(name, a.sources[name]) {
+		deletes = false
+	}
+	if deletes && a.known[name] != "" {
 		if err := a.sync(ctx); err != nil {
 			return err
 		}
@@ -213,6 +282,12 @@ func (a *application) remove(ctx context.Context, name string) error {
 			a.log.Warn("credential is no longer configured, but stays valid, because a command or another node has changed it", "name", name)
 		}
 	}
+	if a.isKnownToCluster(name) { // a configuration may state it again
+		if err := a.cluster.NoteConfigured(ctx, a.Kind(), []string{name}, false); err != nil {
+			return err
+		}
+	}
 	delete(a.known, name)
+	delete(a.sources, name)
 	return nil
 }

@@ -12,8 +12,9 @@ import (
 
 // table is a Store whose verifiers are a serial number and the secret.
 type table struct {
-	rows   map[string]string
-	serial int
+	rows     map[string]string
+	serial   int
+	isStated bool
 }
 
 func (*table) Kind() string                        { return "users" }
@@ -35,6 +36,13 @@ func (s *table) Delete(_ context.Context, name, _ string) error {
 	return nil
 }
 
+func (s *table) IsConfigured(_, _ string) bool { return s.isStated }
+
+func (s *table) NoteConfigured(_ context.Context, _ string, _ []string, isStated bool) error {
+	s.isStated = isStated
+	return nil
+}
+
 // A step is WHO=SECRET. WHO is the node A or B, which then starts, or ctl. An empty secret removes the user, and "default" is one that
 // nobody has chosen.
 func TestCredentialFollowsItsConfiguration(t *testing.T) {
@@ -52,6 +60,8 @@ func TestCredentialFollowsItsConfiguration(t *testing.T) {
 		"a configuration that catches up":       {steps: "A=1 ctl=x A=x A=2", want: "2"},
 		"the same secret by a command":          {steps: "A=1 ctl=1 A=1 A=", want: "1", warns: true},
 		"a deletion by a command":               {steps: "A=1 ctl= A=1", warns: true},
+		"a new member after the deletion":       {steps: "A=1 ctl= B=1", warns: true},
+		"a return after the deletion":           {steps: "A=1 ctl= A= A=1", want: "1"},
 		"a rotation after the deletion":         {steps: "A=1 ctl= A=2", warns: true},
 		"an upgrade":                            {steps: "ctl=1 A=1 A=2", want: "2"},
 		"an upgrade with an ignored secret":     {steps: "ctl=x A=1 A=2 A=", want: "x"},
@@ -81,7 +91,7 @@ func TestCredentialFollowsItsConfiguration(t *testing.T) {
 					stated = nil
 				}
 				var r *Record
-				if r, err = Open(filepath.Join(dir, who)); err == nil {
+				if r, err = Open(filepath.Join(dir, who), s); err == nil {
 					err = r.Apply(t.Context(), s, stated, slog.New(slog.NewTextHandler(&log, nil)))
 				}
 			}

@@ -22,6 +22,9 @@ func NodeSettings(more ...map[string]string) map[string]string {
 		"management.listener.http": "127.0.0.1:0",
 		"dashboard.listener.http":  "127.0.0.1:0",
 
+		// An unstated default password would end with the first login.
+		"dashboard.default_user.password": "public",
+
 		// On two CPUs the default is one loop, which hides the races between the loops of an ordinary machine.
 		"node.event_loops": "3",
 
@@ -52,4 +55,10 @@ func SetFlags(settings map[string]string) []string {
 		flags = append(flags, "--set", pair)
 	}
 	return flags
+}
+
+// WithoutPassword removes the admin password from the result of [NodeSettings], for a node that gets it from a file or a variable.
+func WithoutPassword(settings map[string]string) map[string]string {
+	delete(settings, "dashboard.default_user.password")
+	return settings
 }

@@ -45,7 +45,7 @@ func keys() []config.Key {
 			Name: key + ".content_type", Type: config.Enum, Enum: []string{"x-www-form-urlencoded", "json"}, Default: "x-www-form-urlencoded", Plugin: name,
 			Doc: "Format of the request body. json sends an object with one field for each parameter.",
 		}, config.Key{
-			Name: key + ".answer", Type: config.Enum, Enum: []string{"auto", "status", "json", "emqx5"}, Default: q.answer, Plugin: name,
+			Name: key + ".answer", Type: config.Enum, Enum: []string{"auto", "status", "json", "emqx5"}, Default: q.answer, Plugin: name, KeepsSamples: true,
 			Original: strings.Replace(q.answer, "auto", "status", 1), Compat: map[config.Release]string{config.Release5: strings.Replace(q.answer, "auto", "emqx5", 1)},
 			Doc: "How the response is read. With auto, a 200 grants access only if its body is empty or clearly says yes. With status, a 200 grants access unless its body says deny, false or ignore. With json, only a 200 whose field result is allow grants access. emqx5 is like json, but also accepts status 204 and a form, as EMQX 5 does." + q.answerDoc,
 		}, config.Key{

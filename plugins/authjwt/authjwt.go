@@ -24,6 +24,8 @@ import (
 
 const name = "auth_jwt"
 
+var errNoKey = errors.New("auth_jwt has no key, so it accepts no token: set auth.jwt.secret, auth.jwt.pubkey or auth.jwt.jwks")
+
 // Descriptor describes the plugin.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
@@ -41,7 +43,7 @@ type authJWT struct {
 	log      *slog.Logger
 
 	secret        []byte           // nil: none
-	isTrial       bool             // the secret is the publicly known default
+	lacksKey      bool             // no token can be valid
 	local         crypto.PublicKey // from auth.jwt.pubkey; nil: none
 	set           *keySet          // nil: none
 	keySetRisks   []risk.Risk
@@ -81,8 +83,7 @@ func (a *authJWT) Start(_ context.Context, env plugins.Env) error {
 
 func (a *authJWT) configure(cfg *config.Config) error {
 	if s := cfg.Secret("auth.jwt.secret").Reveal(); s != "" {
-		origin, _ := cfg.Origin("auth.jwt.secret")
-		a.secret, a.isTrial = []byte(s), origin == config.OriginDefault
+		a.secret = []byte(s)
 		if cfg.Bool("auth.jwt.secret_base64_encoded") {
 			var err error
 			if a.secret, err = base64.StdEncoding.DecodeString(strings.Join(strings.Fields(s), "")); err != nil || len(a.secret) == 0 {
@@ -99,9 +100,7 @@ func (a *authJWT) configure(cfg *config.Config) error {
 			return fmt.Errorf("auth.jwt.pubkey: %s: %w", file, err)
 		}
 	}
-	if a.secret == nil && a.local == nil && cfg.String("auth.jwt.jwks") == "" {
-		return errors.New("auth_jwt has no key to verify tokens with: set auth.jwt.secret, auth.jwt.pubkey or auth.jwt.jwks")
-	}
+	a.lacksKey = a.secret == nil && a.local == nil && cfg.String("auth.jwt.jwks") == ""
 	a.keySetRisks = findKeySetRisks(cfg)
 	a.fromUsername = cfg.String("auth.jwt.from") == "username"
 	a.aclClaim, a.tenantClaim = cfg.String("auth.jwt.acl_claim_name"), cfg.String("auth.jwt.tenant_claim")
@@ -131,7 +130,10 @@ func (a *authJWT) Login() plugins.Login {
 
 // Health implements plugins.Health.
 func (a *authJWT) Health() []plugins.Outage {
-	if a.set == nil {
+	switch {
+	case a.lacksKey:
+		return []plugins.Outage{{What: "auth.jwt.secret", Message: "auth.jwt.secret is not set", Missing: true, Why: errNoKey}}
+	case a.set == nil:
 		return a.checkAlerts()
 	}
 	return append(a.set.health(), a.checkAlerts()...)
@@ -181,8 +183,8 @@ func (a *authJWT) checkToken(text string, r *engine.ConnectRequest) (d engine.De
 	if !ok {
 		return engine.Decision{Result: engine.Ignore, Why: "the credential is not a JWT"}, true
 	}
-	if a.isTrial && (r.Proxied || !r.Peer.Addr().IsLoopback()) {
-		return refused(errors.New("the default secret is valid only for local clients: set auth.jwt.secret, auth.jwt.pubkey or auth.jwt.jwks")), true
+	if a.lacksKey {
+		return a.unverified(errNoKey), true
 	}
 	switch err := a.verify(t); {
 	case errors.Is(err, errUnknownKey):

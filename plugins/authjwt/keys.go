@@ -6,6 +6,7 @@ import (
 )
 
 func keys() []config.Key {
+	samples := []string{"emqsecret", "emqxsecret"} // of EMQ's files
 	tlsKeys := backend.TLSKeys(name, "auth.jwt.jwks.ssl")
 	for i := range tlsKeys {
 		if k := &tlsKeys[i]; k.Name == "auth.jwt.jwks.ssl.verify" {
@@ -15,10 +16,8 @@ func keys() []config.Key {
 	}
 	return append([]config.Key{
 		{
-			Name: "auth.jwt.secret", Type: config.SecretT, Default: "emqxsecret", Compat: map[config.Release]string{config.Release2: "emqsecret"}, Sole: true, Plugin: name,
-			Unless: []string{"auth.jwt.pubkey", "auth.jwt.jwks"}, Public: []string{"emqsecret", "emqxsecret"},
-			Doc: "Secret of tokens signed with HS256, HS384 or HS512. The default is the publicly known secret of EMQ's file. It applies only while " +
-				"no public key or key set is configured, and only to clients on loopback without a PROXY or forwarding header.",
+			Name: "auth.jwt.secret", Type: config.SecretT, Plugin: name, Public: samples, Retired: samples,
+			Doc: "Secret of tokens signed with HS256, HS384 or HS512. Without a secret, a public key or a key set, no token is accepted.",
 		},
 		{
 			Name: "auth.jwt.pubkey", Type: config.String, Plugin: name,

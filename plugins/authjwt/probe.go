@@ -14,8 +14,8 @@ func (a *authJWT) Probe(ctx context.Context, env plugins.Env, _ plugins.ProbeDep
 	if err := a.configure(env.Config); err != nil {
 		return nil, err
 	}
-	if a.isTrial {
-		return nil, errors.New("auth.jwt.secret has its well-known default, so anyone can sign a token")
+	if a.lacksKey {
+		return nil, errNoKey
 	}
 	if env.Config.String(key) == "" {
 		return []plugins.Check{backend.NewCheck(plugins.SettingsSubject, nil)}, nil

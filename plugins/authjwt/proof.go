@@ -28,7 +28,7 @@ func (a *authJWT) Risks() (all []risk.Risk) {
 	if !a.bindsToClient() {
 		all = append(all, risk.UnboundToken.At("auth.jwt.verify_claims.CLAIM"))
 	}
-	if a.secret != nil && len(a.secret) < minSecretBytes && !a.isTrial { // the default has an alarm
+	if a.secret != nil && len(a.secret) < minSecretBytes {
 		all = append(all, risk.ShortSecret.At("auth.jwt.secret"))
 	}
 	return append(all, a.keySetRisks...)

@@ -10,43 +10,34 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-func TestWhoMayUseTheSampleSecret(t *testing.T) {
-	const sample, keySet = "emqxsecret", "auth.jwt.jwks=https://example.com/keys"
+func TestSampleSecretWorksOnlyIfItIsStated(t *testing.T) {
+	const sample = "emqxsecret"
 	stored := map[string]string{"auth.jwt.secret": sample}
-	copied := config.Overrides{Plugin: stored}
 	for name, c := range map[string]struct {
-		file          []string
-		runtime       config.Overrides
-		local, remote bool
+		file     []string
+		runtime  config.Overrides
+		isStated bool
 	}{
-		"default":                    {local: true},
-		"default beside another key": {file: []string{"auth.jwt.acl_claim_name=a"}, local: true},
-		"key set":                    {file: []string{keySet}},
-		"own secret":                 {file: []string{"auth.jwt.secret=mine"}},
-		"written in the file":        {file: []string{"auth.jwt.secret=" + sample}, local: true, remote: true},
-		"written at runtime":         {runtime: config.Overrides{Cluster: stored}, local: true, remote: true},
-		"copy of the default":        {runtime: copied, local: true},
-		"copy beside a key set":      {file: []string{keySet}, runtime: copied},
+		"no key":                         {},
+		"own secret":                     {file: []string{"auth.jwt.secret=mine"}},
+		"written in the file":            {file: []string{"auth.jwt.secret=" + sample}, isStated: true},
+		"written at runtime":             {runtime: config.Overrides{Cluster: stored}, isStated: true},
+		"the copy of an earlier default": {runtime: config.Overrides{Plugin: stored}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg, err := load(t, c.file...).With(c.runtime)
 			testkit.Must(t, err)
 			a := &authJWT{now: time.Now}
 			testkit.Must(t, a.configure(cfg))
-			expect := func(peer string, proxied, want bool) {
-				t.Helper()
-				r := ann(sign(t, "HS256", []byte(sample), claims{}))
-				r.Peer, r.Proxied = netip.MustParseAddrPort(peer), proxied
+			for secret, want := range map[string]bool{sample: c.isStated, "": false} {
+				r := ann(sign(t, "HS256", []byte(secret), claims{}))
+				r.Peer = netip.MustParseAddrPort("127.0.0.1:1")
 				if d, _ := a.Screen(r); (d.Result == engine.Allow) != want {
-					t.Errorf("from %s, proxied %t: got %v (%s), want admitted = %t", peer, proxied, d.Result, d.Why, want)
+					t.Errorf("signed with %q: got %v (%s), want admitted = %t", secret, d.Result, d.Why, want)
 				}
 			}
-			expect("127.0.0.1:1", false, c.local)
-			expect("[::1]:1", false, c.local)
-			expect("127.0.0.1:1", true, c.remote)
-			expect("192.0.2.1:1", false, c.remote)
-			if got := cfg.PublicSecrets("auth_jwt"); (got != nil) != c.local {
-				t.Errorf("got the public secrets %q, want one = %t", got, c.local)
+			if got := cfg.PublicSecrets("auth_jwt"); (got != nil) != c.isStated {
+				t.Errorf("got the public secrets %q, want one = %t", got, c.isStated)
 			}
 		})
 	}

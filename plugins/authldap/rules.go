@@ -18,7 +18,9 @@ const (
 )
 
 // Concerns implements [engine.Selective]: a client without a username has no rules in the directory.
-func (a *authLDAP) Concerns(c *engine.ClientInfo) bool { return c.Username != "" || a.nomatch.All() }
+func (a *authLDAP) Concerns(c *engine.ClientInfo) bool {
+	return c.Username != "" || a.nomatch.PerClient().All()
+}
 
 // Sends implements [backend.Query].
 func (a *authLDAP) Sends(name string) bool { return a.search.uses(name) }
@@ -27,14 +29,14 @@ func (a *authLDAP) Sends(name string) bool { return a.search.uses(name) }
 func (a *authLDAP) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.Authorizer, error) {
 	rules := a.policy.NewRules(c)
 	if c.Username == "" {
-		return rules.Finish(a.nomatch, false)
+		return rules.Finish(a.nomatch.PerClient(), false)
 	}
 	entry, err := a.find(ctx, placeholder.OfClient(c), publishAttribute, subscribeAttribute, pubsubAttribute)
 	if err != nil && !errors.Is(err, errWrongClass) && !errors.Is(err, errNoCertificate) {
 		return nil, err
 	}
 	if entry == nil {
-		return rules.Finish(a.nomatch, false)
+		return rules.Finish(a.nomatch.PerClient(), false)
 	}
 	for _, attribute := range entry.Attributes {
 		both := strings.EqualFold(attribute.Name, pubsubAttribute)

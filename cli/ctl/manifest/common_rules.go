@@ -18,8 +18,9 @@ import (
 
 // commonRules is the section with the list of access rules for all clients.
 type commonRules struct {
-	stored api.ListRules
-	etag   string
+	stored     api.ListRules
+	etag       string
+	isConfined bool
 }
 
 func (*commonRules) name() string { return "all_clients_rules" }
@@ -30,7 +31,7 @@ func (*commonRules) schema(schemas openapi3.Schemas) *openapi3.Schema {
 
 func (s *commonRules) read(ctx context.Context, c *cluster) error {
 	a, err := apiclient.Fetch[api.CommonAccess](c.Lacewing.GetCommonAccess(ctx))
-	s.stored, s.etag = a.Value.Rules, a.Value.Etag
+	s.stored, s.etag, s.isConfined = a.Value.Rules, a.Value.Etag, a.Value.Confined
 	return err
 }
 
@@ -71,8 +72,8 @@ func (s *commonRules) plan(_ context.Context, p *planner, want *value) {
 	}
 	change := Change{Action: Update, Kind: "rules for all clients", Details: diffLines("rule", showRules(s.stored), showRules(rules)), line: want.line, phase: phaseAccess}
 	etag := s.etag
-	put := func(ctx context.Context, rules api.ListRules) error {
-		a, err := apiclient.Fetch[api.UserAccessApplied](p.Lacewing.PutCommonAccess(ctx, api.CommonAccess{Rules: rules}, ifMatch(etag)))
+	put := func(ctx context.Context, rules api.ListRules, unconfine bool) error {
+		a, err := apiclient.Fetch[api.UserAccessApplied](p.Lacewing.PutCommonAccess(ctx, api.CommonAccess{Rules: rules, Unconfine: unconfine}, ifMatch(etag)))
 		for _, w := range a.Value.Warnings {
 			p.warn("%s", w)
 		}
@@ -82,11 +83,11 @@ func (s *commonRules) plan(_ context.Context, p *planner, want *value) {
 		}
 		return err
 	}
-	change.run = func(ctx context.Context) error { return put(ctx, rules) }
+	change.run = func(ctx context.Context) error { return put(ctx, rules, false) }
 	if len(rules) > 0 {
 		lines := func(rules api.ListRules) []string { return slices.Collect(strings.Lines(showRules(rules))) }
 		change.mayGrant = !onlyTightens(lines(s.stored), lines(rules), func(rule string) bool { return strings.HasPrefix(rule, "deny ") })
-		change.undo = func(ctx context.Context) error { return put(ctx, append(api.ListRules{}, s.stored...)) }
+		change.undo = func(ctx context.Context) error { return put(ctx, append(api.ListRules{}, s.stored...), !s.isConfined) }
 		p.changes = append(p.changes, change)
 		return
 	}

@@ -1,7 +1,6 @@
 package manifest
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"regexp"
@@ -11,26 +10,6 @@ import (
 )
 
 // This file finds the plans after which an authentication plugin is loaded but protects nothing.
-
-// checkPublicSecrets refuses a plan after which a plugin runs with the default of a secret, which everyone knows.
-func (p settingsPlan) checkPublicSecrets(ctx context.Context) {
-	for _, key := range p.defaults.Table().Keys() {
-		if key.Type != config.SecretT || !key.Sole || key.Default == "" || !p.willRun(key.Plugin) {
-			continue
-		}
-		line := cmp.Or(p.lines[key.Name], p.pluginLines[key.Plugin], cmp.Or(p.root.fields[settingsField], p.root).line)
-		text := p.texts[key.Name]
-		returns := text == key.Default || text != "" && slices.Contains(slices.Collect(maps.Values(key.Compat)), text) ||
-			p.reset[key.Plugin] && len(p.inFile[key.Plugin]) < len(p.nodes)
-		stays := p.lines[key.Name] == 0 && !p.setsAny(key.Unless) && p.findDefault(ctx, key.Name, line) != ""
-		const advice = "with the publicly known default of %s, so anyone could log in; set your own secret, or set the plugin to false under plugins"
-		if returns || stays && p.pluginLines[key.Plugin] > 0 {
-			p.fail(line, "plugin %s would run "+advice, pluginPrefix+key.Plugin, key.Name)
-		} else if stays { // the file has nothing to do with the plugin
-			p.warn("plugin %s runs "+advice, pluginPrefix+key.Plugin, key.Name)
-		}
-	}
-}
 
 // lookupKey matches the keys that turn on a plugin's check of logins or of topics.
 var lookupKey = regexp.MustCompile(`\.(auth|acl)_(req|cmd|query)(\.collection)?$`)

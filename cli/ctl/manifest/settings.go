@@ -187,7 +187,6 @@ func (s *runtimeSettings) plan(ctx context.Context, planner *planner, want *valu
 	if want != nil {
 		p.planKeys(ctx, want)
 	}
-	p.checkPublicSecrets(ctx)
 	p.warnOfIdlePlugins(ctx)
 }
 
@@ -254,7 +253,7 @@ func (p settingsPlan) send(change Change, request api.OverridesChange) func(cont
 func (p settingsPlan) showEndingSamples(ctx context.Context, plugin string, edit *jointEdit) {
 	for _, key := range p.defaults.Table().Keys() {
 		_, isNamed := edit.request.Set[key.Name]
-		ends := (key.IsSample() && !p.loaded[plugin]) || p.setsAny(key.Unless)
+		ends := key.IsSample() && !p.loaded[plugin]
 		if key.Plugin != plugin || isNamed || !ends {
 			continue
 		}
@@ -262,11 +261,6 @@ func (p settingsPlan) showEndingSamples(ctx context.Context, plugin string, edit
 			edit.Action, edit.Details = Update, append(edit.Details, diffLines(key.Name, value, "")...)
 		}
 	}
-}
-
-// setsAny reports whether the file has a value for one of the keys.
-func (p settingsPlan) setsAny(names []string) bool {
-	return slices.ContainsFunc(names, func(name string) bool { return p.texts[name] != "" })
 }
 
 // findDefault returns the default of a key if it is in effect on some node and is not off, and "" otherwise.

@@ -139,7 +139,7 @@ func TestSchemaAndValidationChangeTogether(t *testing.T) {
 func TestSampleQueriesStayOff(t *testing.T) {
 	f := newFixture(t, map[string]string{"auth.mysql.acl_query": "select 1", "coap.keepalive": "30"})
 	const file = "settings: {auth.pgsql.username: a, auth.mysql.username: a, auth.jwt.pubkey: a, coap.ps.max_size: 2MB}"
-	wantText(t, f.apply(file, Options{}), "- auth.pgsql.acl_query: select allow", "- auth.jwt.secret: ******")
+	wantText(t, f.apply(file, Options{}), "- auth.pgsql.acl_query: select allow")
 	expect := func() {
 		t.Helper()
 		for key, want := range map[string]string{"auth.pgsql.acl_query": "", "auth.jwt.secret": "", "auth.mysql.acl_query": "select 1", "coap.keepalive": "30000"} {
@@ -226,33 +226,6 @@ bridges: {b: {settings: {address: "SERVER", start_type: Manual, forwards: [a/#, 
 		t.Errorf("the export differs from its cluster:\n%s", out)
 	}
 	f.refuse(strings.Replace(exported, "5000ms", "5000", 1), "has no unit")
-}
-
-func TestPublicSecretIsRefused(t *testing.T) {
-	f := newFixture(t, nil)
-	const want, plugin = "publicly known default of auth.jwt.secret", "plugins: {auth_jwt: true}\n"
-	f.refuse(plugin, want)
-	f.refuse(plugin+"settings: {auth.jwt.secret: emqxsecret}", want)
-	f.apply(plugin+"settings: {auth.jwt.secret: mine}", Options{})
-	for _, file := range []string{plugin + "settings: {}", "settings: {mqtt.max_packet_size: 2MB}"} {
-		if _, err := f.plan(file, Options{Prune: true, Preview: true}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v from the preview, want %q", file, err, want)
-		}
-		if out, err := f.try(file, Options{Prune: true}); err == nil || out != "" {
-			t.Errorf("%s: got %v after %q, want an error and no change", file, err, out)
-		}
-	}
-	f.apply(plugin+"settings: {auth.jwt.audience: a}", Options{Prune: true})
-	if got := f.node.Config().Secret("auth.jwt.secret").Reveal(); got != "mine" {
-		t.Errorf("got the secret %q, want the stored one", got)
-	}
-	f.apply("plugins: {auth_jwt: false}\nsettings: {}", Options{Prune: true})
-
-	// The secret of the node's own configuration may return.
-	f = newFixture(t, map[string]string{"auth.jwt.secret": "own"})
-	f.apply(plugin+"settings: {auth.jwt.secret: mine}", Options{})
-	f.apply(plugin+"settings: {}", Options{Prune: true})
-	wantText(t, newFixture(t, map[string]string{"plugins.loaded": "auth_jwt"}).apply("rules: {}", Options{}), want)
 }
 
 func TestUnlistedHeadersOfPlugins(t *testing.T) {

@@ -119,8 +119,6 @@ func (r *reader) addPlugin(name string, configured bool) {
 		r.unsupportedPlugin(name)
 		return
 	case name == "auth_jwt" && !r.anySource(hasJWTSecret):
-		// Setting any of the plugin's keys disables its publicly known default secret.
-		r.setDefault("auth.jwt.acl_claim_name", "acl")
 		f = changed("this source does not include the JWT secret", withEtc).asMissing()
 		r.noteLostAuth(name)
 	case name == "lua_hook":

@@ -7,7 +7,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 	const change = async (method, path, data) => same((await request(method, api + path, data)).ok(), true, `success of ${method} ${path}`)
 	const password = 'secret of the test'
 
-	await step('a ban is trimmed, and is shortened only after a warning', async () => {
+	await step('a ban is trimmed, and shortens no other', async () => {
 		await change('POST', 'bans', { type: 'client_id', value: 'thief', reason: 'stolen in Hamburg' })
 		await go('bans?q=hamburg')
 		await row('thief').waitFor()
@@ -20,7 +20,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		same((await read('bans?value=thief')).items[0].until, undefined, 'expiry before the confirmation')
 		await answer('Ban anyway')
 		await see('The spaces around the name were removed.')
-		same((await read('bans?q=thief')).items.map(({ value, until }) => [value, !!until]), [['thief', true]], 'bans')
+		same((await read('bans?q=thief')).items.map(({ value, until }) => [value, !!until]), [['thief', false]], 'bans')
 	})
 
 	await step('a ban can be permanent, and the page of its client shows it', async () => {
@@ -68,6 +68,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 			await button('Import').click()
 			await field('File', dialog).setInputFiles({ name: 'users.csv', mimeType: 'text/csv', buffer: Buffer.from(file) })
 			await field('If a user already exists', dialog).selectOption('replace')
+			await field('Clients of the replaced users', dialog).selectOption('false')
 			await submit('Import')
 			await see('replaced: 1')
 			await answer('Close')

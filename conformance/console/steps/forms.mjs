@@ -59,7 +59,7 @@ export default async function ({ page, main, dialog, address, step, go, button, 
 		await answer('Cancel')
 		await go('plugins/emqx_auth_jwt')
 		await button('Save and load').click()
-		await see('has its well-known default', dialog)
+		await see('accepts no token', dialog)
 		await answer('Cancel')
 		await field('Secret').fill('mine')
 		await api('PATCH', 'overrides', { set: { 'auth.jwt.secret': 'theirs' } })

@@ -24,7 +24,7 @@ func (c *Cluster) addSimulatedNodes(size int) {
 		m := c.Site.NewMachine()
 		n := &Node{c: c, Machine: m, dialControl: m.DialControl, Host: m.IP.String(), Node: &testkit.Node{
 			Name: m.Name, Dir: m.Dir, MQTT: m.Address(simcluster.MQTTPort), HTTP: m.Address(consolePort), Settings: m.Settings(),
-			Client: &http.Client{Transport: &http.Transport{DialContext: c.Site.Localhost.DialContext}, Timeout: 15 * time.Second},
+			Client: &http.Client{Transport: localTransport{&http.Transport{DialContext: c.Site.Localhost.DialContext}}, Timeout: 15 * time.Second},
 		}}
 		n.Settings["dashboard.listener.http"] = n.HTTP
 		m.OnFailure = func(err error) { fmt.Fprintln(&n.Log, "lacewing:", err) }
@@ -85,3 +85,12 @@ func (r simulatedRunner) dialLocally(address string) (net.Conn, error) {
 }
 
 func (simulatedRunner) addr(n *Node, listener string) string { return n.Running().Addr(listener) }
+
+// localTransport sends the Host of a program on the node's own machine, which the default admin password needs.
+type localTransport struct{ *http.Transport }
+
+func (t localTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	local := r.Clone(r.Context())
+	local.Host = "localhost:" + r.URL.Port()
+	return t.Transport.RoundTrip(local)
+}

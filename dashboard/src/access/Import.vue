@@ -22,7 +22,7 @@ const hashes = { md5: 'MD5', sha1: 'SHA-1', sha224: 'SHA-224', sha256: 'SHA-256'
 
 const file = shallowRef<File>()
 const existing = ref<'error' | 'skip' | 'replace'>('error')
-const disconnect = ref('false')
+const disconnect = ref('')
 const algorithm = ref<Query['algorithm'] | ''>('')
 const saltPosition = ref<Query['salt_position'] | ''>('')
 const job = shallowRef<Schemas['DeviceUserImport']>()
@@ -42,6 +42,7 @@ const upload = (dry_run: boolean) =>
 	run(async () => {
 		;[job.value, faults.value] = [undefined, undefined]
 		if (!file.value) throw new Error(d.no_file)
+		if (existing.value === 'replace' && !disconnect.value && !dry_run) throw new Error(d.choose_replaced)
 		const query = { kind: props.kind, existing: existing.value, algorithm: algorithm.value || undefined, salt_position: saltPosition.value || undefined, disconnect: existing.value === 'replace' && disconnect.value === 'true', dry_run }
 		const content = await file.value.arrayBuffer().catch(() => Promise.reject(new Error(d.unreadable)))
 		try {
@@ -65,7 +66,7 @@ const cancel = () => run(async () => void (job.value = await unwrap(lacewing.DEL
 				<input :id="id" type="file" accept=".csv,.json,.txt,.tsv" @change="choose" @click="clear" />
 			</div>
 			<Field v-model="existing" :label="d.existing" :choices="d.existing_choices" />
-			<Field v-if="existing === 'replace'" v-model="disconnect" :label="d.disconnect_replaced" type="flag" />
+			<Field v-if="existing === 'replace'" v-model="disconnect" :label="d.replaced_clients" :choices="d.replaced_choices" />
 			<Field v-model="algorithm" :label="d.algorithm" :choices="{ '': d.as_in_file, plain: d.no_hash, ...hashes }" />
 			<Field v-if="algorithm !== 'plain'" v-model="saltPosition" :label="d.salt_position" :choices="{ '': d.as_in_file, ...d.salt_positions }" />
 		</template>

@@ -74,14 +74,17 @@ const save = () =>
 		else showToast(await apply(rules))
 	})
 
-const unconfine = (username: string) =>
+const unconfine = () =>
 	ask({
 		title: l.unconfine,
-		text: l.unconfine_means,
+		text: username ? l.unconfine_means : l.unconfine_all_means,
 		action: l.unconfine,
 		danger: true,
 		async run() {
-			const applied = await unwrap(lacewing.DELETE('/acl/user', { params: { query: { username, unconfine: true }, header: ifMatch(stored.data.value) } }))
+			const header = ifMatch(stored.data.value)
+			const applied = username
+				? await unwrap(lacewing.DELETE('/acl/user', { params: { query: { username, unconfine: true }, header } }))
+				: await unwrap(lacewing.PUT('/acl/all_clients', { params: { header }, body: { rules: stored.data.value?.rules ?? [], unconfine: true } }))
 			await stored.refresh()
 			restart()
 			return withPending(l.saved, applied)
@@ -92,9 +95,9 @@ const unconfine = (username: string) =>
 <template>
 	<Card :title="username ? l.of_user : l.of_all">
 		<Notice v-if="stored.error.value" tone="critical">{{ stored.error.value }}</Notice>
-		<Notice v-if="username && stored.data.value?.confined">
-			{{ l.confined }}
-			<template v-if="can('provisioner')" #actions><button type="button" @click="unconfine(username)">{{ l.unconfine }}</button></template>
+		<Notice v-if="stored.data.value?.confined">
+			{{ username ? l.confined : l.confined_all }}
+			<template v-if="can(username ? 'provisioner' : 'admin')" #actions><button type="button" @click="unconfine">{{ l.unconfine }}</button></template>
 		</Notice>
 		<Field
 			v-model="draft"

@@ -4,16 +4,18 @@ import { cluster } from '../cluster'
 import { ask } from '../feedback'
 import { plain } from '../format'
 import { can, enter, login } from '../login'
+import { fetchSettings } from '../settings/entries'
 import { t } from '../texts'
 
 /** Says what is wrong with a new password of an admin user. The APIs accept shorter ones, as EMQ does. */
 export const checkAdminPassword = (password: string) => [...password].length < 8 && t.login.too_short
 
 /** Changes the password of the user who is logged in. That revokes the user's tokens, so it logs in again. */
-export function changeOwnPassword() {
+export function changeOwnPassword(text?: string) {
 	const { username } = login.value!
 	return ask({
 		title: t.access.password_title(plain(username)),
+		text,
 		action: t.login.set,
 		fields: {
 			current: { label: t.login.current, type: 'secret', autocomplete: 'current-password', required: true, blame: new RegExp(t.common.errors['Password Error']!) },
@@ -28,6 +30,18 @@ export function changeOwnPassword() {
 			return t.access.password_set
 		},
 	})
+}
+
+/**
+ * Asks for a new password before a node gets its first login, if the user has the default one and the configuration does not state it.
+ * Resolves to whether the caller may go on.
+ */
+export async function replaceDefaultPassword() {
+	const { default_password, node } = login.value!
+	const isFirst = () => cluster().setup.data.value?.endpoints.every((e) => e.no_plugin)
+	if (!default_password || !node || !isFirst()) return true
+	const setting = (await fetchSettings(node)).find(({ key }) => key === 'dashboard.default_user.password')
+	return setting?.origin !== 'default' || changeOwnPassword(t.login.before_logins)
 }
 
 /** Asks for the new password of another admin user. */

@@ -1,4 +1,5 @@
 // The plugins of all nodes, and the dialog that loads or unloads one.
+import { replaceDefaultPassword } from '../access/password'
 import { withPending } from '../actions'
 import { lacewing, unwrap, type ApiError, type Schemas } from '../api'
 import { cluster } from '../cluster'
@@ -66,6 +67,7 @@ export async function offerForce(action: string, change: (force?: boolean) => Pr
 /** Asks whether to load or unload a plugin, by default on all nodes. */
 export async function switchPlugin(name: string, loaded: boolean, { testable, node }: { testable?: boolean; node?: string } = {}) {
 	const p = t.plugins
+	if (loaded && name.startsWith('emqx_auth_') && !(await replaceDefaultPassword())) return false
 	const problem = loaded && testable ? await findProblem(name, { node }) : undefined
 	const text = [loaded ? p.load_means : p.unload_means, name.startsWith('emqx_auth_') && (loaded ? p.load_authenticator : p.unload_authenticator), !loaded && p.warnings[name]]
 	return ask({

@@ -2,7 +2,7 @@
 // The passwords that the broker stores for MQTT clients, by username or by client ID.
 import { computed, reactive, ref, watch } from 'vue'
 import Import from '../access/Import.vue'
-import { setDevicePassword } from '../access/password'
+import { replaceDefaultPassword, setDevicePassword } from '../access/password'
 import { withPending } from '../actions'
 import { download, lacewing, orNull, unwrap, type Schemas } from '../api'
 import { cluster, openEndpoints } from '../cluster'
@@ -58,6 +58,7 @@ async function rulesOf(username: string): Promise<string> {
 async function add() {
 	await setup?.refresh()
 	const loads = isFirst.value
+	if (loads && !(await replaceDefaultPassword())) return
 	const connected = endpoints().reduce((sum, e) => sum + (e.clients_without_login ?? 0), 0)
 	const warnings = [loads && d.first, loads && connected > 0 && d.first_locks_out(count(connected)), !loads && isOpen.value && d.anonymous]
 	return ask({

@@ -92,6 +92,7 @@ const columns: Column<Key>[] = [
 				<template #role="{ row }">
 					<Badge v-for="role in row.roles ?? [row.role]" :key="role" :class="{ info: role === 'admin' }">{{ t.roles.names[role] }}</Badge>
 					<p v-if="row.topics" class="quiet small"><Name :text="row.topics.join(', ')" /></p>
+					<p v-if="row.topics && row.roles?.includes('provisioner')" class="quiet small">{{ t.roles.not_provisioner }}</p>
 				</template>
 				<template #enabled="{ row }">
 					<Badge v-if="row.expires && Date.parse(row.expires) < Date.now()" tone="warning">{{ t.certificates.expired }}</Badge>

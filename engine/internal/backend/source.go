@@ -116,8 +116,10 @@ func (s *Source) hashQuery(c *permission.ClientInfo) uint64 {
 	if aware, ok := s.server.(queryAware); ok {
 		return maphash.String(seed, fmt.Sprintf("%q %t %s", c.Username, c.UnverifiedUsername, aware.QueryValues(c)))
 	}
+	cert := *cmp.Or(c.PeerCert, &permission.PeerCert{})
+	cert.Trust = nil // it differs for each connection
 	return maphash.String(seed, fmt.Sprintf("%q %t %t %v %v %q %q %q %q %d %q %q", c.Username, c.HasUsername, c.UnverifiedUsername,
-		c.Peer.Addr(), c.Local, c.Zone, c.Listener, c.Protocol, c.Mountpoint, c.ProtoVer, *cmp.Or(c.PeerCert, &permission.PeerCert{}), c.Attributes.Map()))
+		c.Peer.Addr(), c.Local, c.Zone, c.Listener, c.Protocol, c.Mountpoint, c.ProtoVer, cert, c.Attributes.Map()))
 }
 
 // A Lookup is one query to a source, with the state of its retries. Its holder makes one attempt at a time.

@@ -42,6 +42,9 @@ type ClientInfo struct {
 	// UnverifiedUsername says that the client could have sent any username. An Authorizer or a source must not grant anything
 	// because of it, but applies the denials for it. See Settings.VerifyUsernames.
 	UnverifiedUsername bool
+	// FalseLoopback says that Peer is a loopback address, although the client has come through a proxy. An Authorizer must not grant
+	// anything because of that address.
+	FalseLoopback bool
 }
 
 // OwnNames returns the client ID and the username as the client knows them, which is without the prefix of its tenant.
@@ -49,15 +52,20 @@ func (c *ClientInfo) OwnNames() topic.Owner {
 	return topic.Owner{ClientID: tenantname.Trim(c.Tenant, c.ClientID), Username: tenantname.Trim(c.Tenant, c.Username)}
 }
 
-// WithoutUnverifiedUsername returns c without its username, if that is unverified. Stores and other nodes get the author of a will in
-// this form, because they do not record what its login has verified.
+// WithoutUnverifiedUsername returns c without its username, if that is unverified, and without a false loopback address. Stores and other
+// nodes get the author of a will in this form, because they do not record what its login has verified.
 func (c *ClientInfo) WithoutUnverifiedUsername() *ClientInfo {
-	if !c.UnverifiedUsername {
+	if !c.UnverifiedUsername && !c.FalseLoopback {
 		return c
 	}
-	nameless := *c
-	nameless.Username, nameless.HasUsername, nameless.UnverifiedUsername = "", false, false
-	return &nameless
+	verified := *c
+	if c.UnverifiedUsername {
+		verified.Username, verified.HasUsername, verified.UnverifiedUsername = "", false, false
+	}
+	if c.FalseLoopback {
+		verified.Peer, verified.FalseLoopback = netip.AddrPort{}, false
+	}
+	return &verified
 }
 
 // ClientCounters counts the traffic of one connection.
@@ -74,7 +82,12 @@ type PeerCert struct {
 	FirstCommonName string // empty if a load balancer does not forward the certificate
 	Subject         string // distinguished name, or the common name if a load balancer forwards only that
 	DER             string // raw certificate; empty if a load balancer does not forward it
+	// Trust is set if the listener itself has verified the certificate.
+	Trust interface{ HasEnded(der string) bool }
 }
+
+// HasLostCA reports whether the listener no longer trusts the issuer of c, which may be nil.
+func (c *PeerCert) HasLostCA() bool { return c != nil && c.Trust != nil && c.Trust.HasEnded(c.DER) }
 
 // Attributes are facts about a client that its zone or its authenticator provides, such as the claims of a token. They are
 // immutable. A nil *Attributes is valid and empty.

@@ -110,6 +110,10 @@ func (s *Service) ActiveBan(as, who string) (Ban, bool) {
 // Ban adds a ban, or replaces the ban with the same As and Who. A ban that has already expired is accepted, as EMQ X
 // accepts it, but it is logged and recorded in ctx for the response. Errors: BadParam, Conflict.
 func (s *Service) Ban(ctx context.Context, b Ban) error {
+	return admin.FeatureError(s.putBan(ctx, b))
+}
+
+func (s *Service) putBan(ctx context.Context, b Ban) error {
 	s.auditBan(ctx, b.As, b.Who, &b)
 	b.At = cmp.Or(b.At, s.cluster.Now().Unix())
 	row := raftstore.Ban{
@@ -120,7 +124,7 @@ func (s *Service) Ban(ctx context.Context, b Ban) error {
 		row.Stored = old.Stored // a node that is behind may see only the new version
 	}
 	if err := s.cluster.Store.PutBan(ctx, row); err != nil {
-		return admin.FeatureError(err)
+		return err
 	}
 	if b.Until > 0 && b.Until <= s.cluster.Now().Unix() {
 		admin.NoteEnded(ctx)
@@ -134,9 +138,33 @@ func (s *Service) Ban(ctx context.Context, b Ban) error {
 // BanNow is like Ban, but rejects a ban that has expired. Errors: BadParam, Conflict.
 func (s *Service) BanNow(ctx context.Context, b Ban) error {
 	if b.Until != 0 && b.Until <= s.cluster.Now().Unix() {
-		return admin.Fail(admin.BadParam, "the expiry time is in the past, so the ban would have no effect")
+		return errBanInThePast()
 	}
 	return s.Ban(ctx, b)
+}
+
+func errBanInThePast() error {
+	return admin.Fail(admin.BadParam, "the expiry time is in the past, so the ban would have no effect")
+}
+
+// AddBan is like [Service.BanNow], but keeps a ban that lasts longer than b, and reports that. Clients are still disconnected if b asks for it.
+func AddBan(ctx context.Context, s *Service, b Ban) (keptLonger bool, err error) {
+	if b.Until != 0 && b.Until <= s.cluster.Now().Unix() {
+		return false, errBanInThePast()
+	}
+	lookup := func(v raftstore.View, who string) (raftstore.Ban, bool) { return v.Ban(b.As, who) }
+	err = raftstore.Update(ctx, s.cluster.Store, raftstore.Row(lookup, b.Who), func(ctx context.Context, old *raftstore.Ban) error {
+		next := b
+		if keptLonger = old != nil && b.Until != 0 && (old.Until == 0 || old.Until > b.Until); keptLonger {
+			next = banOf(*old)
+			next.Disconnect = old.Disconnect || b.Disconnect
+		}
+		return s.putBan(ctx, next)
+	})
+	if err == nil && keptLonger {
+		admin.Warn(ctx, "the %s %.100q already has a longer ban, which stays in effect; to shorten it, lift it first", b.As, b.Who)
+	}
+	return keptLonger, admin.FeatureError(err)
 }
 
 // Unban lifts a ban. Lifting one that does not exist succeeds.

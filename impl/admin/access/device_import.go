@@ -15,7 +15,9 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
@@ -89,12 +91,12 @@ type ImportOptions struct {
 	Scheme   *password.Scheme // if set, it describes the hashes in place of the options and the rows
 	Existing api.ImportDeviceUsersParamsExisting
 	DryRun   bool
-	// Disconnect ends the logins of the users that the import replaces.
-	Disconnect bool
+	// Disconnect says whether the logins of the replaced users end. If it is nil, the import may replace nobody.
+	Disconnect *bool
 }
 
 // Start checks a CSV or JSON file and, unless this is a dry run, starts to import it.
-// Errors: *[FileErrors], Forbidden, Quota, Conflict, Retryable.
+// Errors: *[FileErrors], BadParam, Forbidden, Quota, Conflict, Retryable.
 func (u UserImports) Start(ctx context.Context, kind CredentialKind, file []byte, o ImportOptions) (api.DeviceUserImport, error) {
 	_, status, err := u.start(ctx, kind, file, o)
 	return status, err
@@ -119,8 +121,15 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 	noSuperusers := raftstore.ExcludesSuperusers(ctx)
 	o.Memory = 2 * membudget.Ceiling() // only one import runs at a time
 	rows, status, err := s.checkUsers(kind, userfile.Parse(file, kind.fileKind(), o.Options), o.Scheme, mode, noSuperusers)
+	if err == nil && status.Replacing > 0 && o.Disconnect == nil && !o.DryRun {
+		err = admin.Fail(admin.BadParam, fmt.Sprintf("the file replaces the passwords of %d users, so choose what happens to their connected clients: "+
+			"give disconnect=true or disconnect=false (in lacewing ctl, --disconnect or --keep-connections); nothing was imported", status.Replacing))
+	}
 	if s.RequirePlugin(ctx, kind) != nil {
 		status.Warnings = append(status.Warnings, fmt.Sprintf("the plugin %s is not loaded, so these passwords are not checked yet; run: lacewing ctl plugins load %[1]s --all-nodes", kind))
+	}
+	if status.Total > status.Replacing && s.cluster.Store.ConfinesNewUsers(s.withNewUsersConfined(ctx, kind)) {
+		status.Warnings = append(status.Warnings, "each new user without a list starts confined, because lists are in use: "+confinedAdvice)
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -135,11 +144,11 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 	audit.Summarize(ctx, describeImport(kind, rows))
 	audit.Change(ctx, nil, status)
 	j, recordOutcome := &userImport{status: status, ended: make(chan struct{})}, audit.Continue(ctx)
-	ctx, j.cancel = context.WithCancel(raftstore.WithReceipt(context.Background()))
+	ctx, j.cancel = context.WithCancel(s.withNewUsersConfined(raftstore.WithReceipt(context.Background()), kind))
 	if noSuperusers {
 		ctx = raftstore.WithoutSuperusers(ctx)
 	}
-	if o.Disconnect {
+	if conv.Deref(o.Disconnect) {
 		ctx = raftstore.WithRevocation(ctx, raftstore.RevokeLogins)
 	}
 	all.recent = append(all.recent[max(len(all.recent)-rememberedImports, 0):], j)
@@ -315,10 +324,12 @@ func (s *Service) runImport(ctx context.Context, j *userImport, rows []importRow
 	for len(rows) > 0 {
 		var batch []raftstore.Credential
 		view := s.cluster.Store.View() // hashing takes long, and a user may have been demoted meanwhile
+		marksLogins := s.cluster.Store.HasLevel(featurelevel.WithdrawnCredentials)
 		for size := 0; len(rows) > 0 && len(batch) < importBatchUsers && size < importBatchBytes; rows = rows[1:] {
 			c := rows[0].credential
+			old, exists := view.Credential(c.Kind, c.ID)
+			c.HasOlderLogins = exists && marksLogins
 			if rows[0].keepsFlag {
-				old, _ := view.Credential(c.Kind, c.ID)
 				c.Superuser = old.Superuser
 			}
 			batch, size = append(batch, c), size+len(c.ID)

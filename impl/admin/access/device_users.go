@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -117,6 +118,7 @@ func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, u api.
 	case conv.Deref(u.Disconnect):
 		err = s.changePassword(ctx, c, u)
 	default:
+		c.HasOlderLogins = s.cluster.Store.HasLevel(featurelevel.WithdrawnCredentials)
 		err = s.storeCredential(ctx, c, u.Superuser, raftstore.IfPresent, "")
 	}
 	return deviceUserError(err, kind, u.Name)
@@ -125,19 +127,34 @@ func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, u api.
 func (s *Service) addCredential(ctx context.Context, c raftstore.Credential, superuser *bool) error {
 	// A node that receives a deletion and this write together must still disconnect the clients of the deleted user.
 	ctx = raftstore.WithRevocation(ctx, raftstore.RevokeLogins)
-	err := s.storeCredential(ctx, c, superuser, raftstore.IfAbsent, "")
-	if err == nil {
-		s.warnOfAnonymousAccess(ctx)
+	ctx = s.withNewUsersConfined(ctx, CredentialKind(c.Kind))
+	if err := s.storeCredential(ctx, c, superuser, raftstore.IfAbsent, ""); err != nil {
+		return err
 	}
-	return err
+	s.warnOfAnonymousAccess(ctx)
+	l := s.cluster.Store.View().AccessList(c.ID)
+	if s.cluster.Store.ConfinesNewUsers(ctx) && l != nil && l.IsDeleted() && !conv.Deref(superuser) {
+		admin.Warn(ctx, "user %.100q starts confined, because lists are in use: "+confinedAdvice, c.ID)
+	}
+	return nil
 }
 
-// changePassword stores c, and ends the user's logins unless its password and its rights stay as they are.
+const confinedAdvice = `it may use only the topics that a rule allows; give it rules with "lacewing ctl acl user set", or free it with "lacewing ctl acl user delete --unconfine"`
+
+// withNewUsersConfined returns the context for a write that may add users. Deleting a user and adding it again must not free it.
+func (s *Service) withNewUsersConfined(ctx context.Context, kind CredentialKind) context.Context {
+	if kind == ByUsername && s.cluster.Config().KeepsListsConfining() {
+		return raftstore.WithConfinement(ctx)
+	}
+	return ctx
+}
+
+// changePassword stores c, and ends the user's logins unless its rights stay as they are and all logins had this password.
 func (s *Service) changePassword(ctx context.Context, c raftstore.Credential, u api.DeviceUserPassword) error {
 	for {
 		old, exists := s.cluster.Store.View().Credential(c.Kind, c.ID)
 		revocation := raftstore.RevokeLogins
-		if exists && old.Check(u.Password) {
+		if exists && !old.HasOlderLogins && old.Check(u.Password) {
 			revocation = raftstore.RevokeIfDemoted
 		}
 		// The comparison is valid only for that hash, so the write depends on it. A rehash or another request makes it try again.

@@ -153,7 +153,7 @@ func (s *Service) dryRunAccess(ctx context.Context, q dryRun) (out api.AccessDry
 // dryRunList reports what the clients of this node would lose under another version of one list.
 func (s *Service) dryRunList(ctx context.Context, q listDryRun) (api.AccessDryRun, error) {
 	l := listFromAPI(q.List)
-	if l.Username != AllClients && keepsConfinement(s.cluster) && s.cluster.Store.View().AccessList(l.Username).Confines() {
+	if keepsConfinement(s.cluster) && s.cluster.Store.View().AccessList(l.Username).Confines() {
 		l.Confined = true
 	}
 	return s.preview(ctx, s.enforcer.RulesInEffect().Rules, l, q.Limit)

@@ -61,7 +61,7 @@ func listETag(v raftstore.View, username string) string {
 
 // etagOf returns "" for a deleted list that still confines its user, so that If-None-Match can create the list again.
 func etagOf(v raftstore.View, l *raftstore.AccessList) string {
-	if l.IsDeleted() {
+	if l.IsDeleted() && l.Username != AllClients {
 		return ""
 	}
 	return admin.ETag(v, l.Username, append([]raftstore.AccessRule{}, l.Rules...))
@@ -202,6 +202,19 @@ func (s Lists) Replace(ctx context.Context, lists ...api.UserAccess) (api.UserAc
 	return applied, err
 }
 
+// ReplaceCommon is [Lists.Replace] for the list for all clients. With unconfine, a list without an allow rule confines nobody afterward.
+func (s Lists) ReplaceCommon(ctx context.Context, rules api.ListRules, unconfine bool) (api.UserAccessApplied, error) {
+	list := api.UserAccess{Username: AllClients, Rules: rules}
+	if !unconfine {
+		return s.Replace(ctx, list)
+	}
+	applied, err := s.edit(ctx, ReplaceLists, []api.UserAccess{list})
+	if err == nil {
+		applied.PendingNodes = s.confirmSubscriptions(ctx, []string{AllClients})
+	}
+	return applied, err
+}
+
 // Delete deletes the list of a user, and with unconfine also ends its confinement. A script may be about to store the list again, so the
 // subscriptions are checked later, unless the deletion can only give access back. The result and the errors are those of [Lists.Replace].
 func (s Lists) Delete(ctx context.Context, username string, unconfine bool) (applied api.UserAccessApplied, err error) {
@@ -275,6 +288,10 @@ func (s Lists) edit(ctx context.Context, edit raftstore.ListEdit, lists []api.Us
 		if edited := s.cluster.Store.View().AccessList(l.Username); edited != nil && len(out.Warnings) == 0 {
 			out.Warnings = listWarnings(edited)
 		}
+	}
+	if common := s.cluster.Store.View().AccessList(AllClients); seen[AllClients] && common != nil && common.Confined {
+		out.Warnings = append(out.Warnings, "the list for all clients has had an allow rule, so every client is still denied what no other rule allows; "+
+			"to end that, run: lacewing ctl acl all-clients delete --unconfine")
 	}
 	if !enabled {
 		out.Warnings = append(out.Warnings, ListsKey+" is off, so the access rules of users do not apply")

@@ -35,7 +35,7 @@ func (s *Service) DefaultPassword() bool {
 	return found
 }
 
-// IsFirstUser reports whether u is the initial admin user and still has the default password.
+// IsFirstUser reports whether u is the initial admin user and has never had a password of its own.
 func IsFirstUser(u raftstore.User) bool {
-	return u.Name == adminUser && !u.Hash.IsForeign() && u.Check(defaultPassword)
+	return u.Name == adminUser && !u.Hash.IsForeign() && (u.Hash == raftstore.LockedHash || u.Check(defaultPassword))
 }

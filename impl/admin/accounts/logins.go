@@ -14,7 +14,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/caller"
-	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -43,13 +42,15 @@ func (s *Service) CheckUser(ctx context.Context, name, password string) error {
 	switch {
 	case err != nil:
 		return err
+	case u.Hash == raftstore.LockedHash && password == defaultPassword:
+		return admin.Fail(admin.LoginLocal, "the default password has ended, because the node has logins; set a new one ("+admin.PasswordCommand(name)+" NEW)")
 	case !right:
 		return admin.FailOn(admin.LoginWrong, name, "wrong password")
 	case s.isDefault(name, password) && !admin.Origin(ctx).IsLoopback():
 		if suppressed, ok := s.defaultRefused.Allow(time.Minute); ok {
 			s.cluster.Log.Warn("default password rejected: it is only accepted from localhost", "peer", admin.Origin(ctx), "suppressed", suppressed)
 		}
-		return admin.Fail(admin.LoginLocal, "the default password is only accepted from localhost; change it first (lacewing ctl admins passwd "+shell.Quote(name)+" NEW)")
+		return admin.Fail(admin.LoginLocal, "the default password is only accepted from localhost; change it first ("+admin.PasswordCommand(name)+" NEW)")
 	case u.Renewable() && password != defaultPassword && s.cluster.Store.HasLeader():
 		s.upgradeHash(ctx, u, password)
 	}

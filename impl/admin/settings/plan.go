@@ -149,10 +149,6 @@ func (p *plan) build() error {
 		return admin.FailBy(admin.BadParam, err.Error(), err)
 	}
 	for _, k := range p.cfg.Table().Keys() {
-		unsetsSecret := k.Plugin == p.unsetPlugin || slices.ContainsFunc(p.Unset, func(name string) bool { return name == k.Name || slices.Contains(k.Unless, name) })
-		if k.Sole && k.Public != nil && unsetsSecret && len(p.silent) > 0 { // only a running node can refuse that
-			return admin.Fail(admin.Conflict, fmt.Sprintf("%v, which might start with the publicly known default of %s", p.refuseSilent(), k.Name))
-		}
 		if !k.IsSample() || !p.plugins[k.Plugin] || p.named[k.Name] {
 			continue
 		}

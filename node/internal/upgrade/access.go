@@ -129,14 +129,19 @@ func adviseOnClientsWithoutRows(a Access) (all []string) {
 
 func checkClientsWithoutRows(a Access) (err error) {
 	for _, plugin := range a.findNewlyConfining() {
-		if key := keyPrefix(plugin) + ".acl_nomatch"; !a.isStated(key) {
-			earlier := strings.Replace(a.Config.String(key), "auto", "per_client", 1) // the defaults of the plugins differ
-			err = errors.Join(err, fmt.Errorf("a client that has no access rules in the backend of %s may no longer use every topic, and MQTT 3 cannot "+
-				"tell it that a message was denied. If each client has rules or is a superuser, start the node once with --set %[2]s=auto; "+
-				"to keep the earlier behavior, add %[2]s = %[3]s to the configuration", plugin, key, earlier))
+		if !a.isStated(keyPrefix(plugin) + ".acl_nomatch") {
+			err = errors.Join(err, a.askAboutClientsWithoutRows(plugin))
 		}
 	}
 	return err
+}
+
+func (a Access) askAboutClientsWithoutRows(plugin string) error {
+	key := keyPrefix(plugin) + ".acl_nomatch"
+	earlier := strings.Replace(a.Config.String(key), "auto", "per_client", 1) // the defaults of the plugins differ
+	return fmt.Errorf("a client that has no access rules in the backend of %s may no longer use every topic, and MQTT 3 cannot "+
+		"tell it that a message was denied. If each client has rules or is a superuser, start the node once with --set %[2]s=auto; "+
+		"to keep the earlier behavior, add %[2]s = %[3]s to the configuration", plugin, key, earlier)
 }
 
 // findAllowRules names the sources that have, or may have, an allow rule which has restricted nothing so far.

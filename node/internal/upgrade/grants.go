@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // Release 0.12.0 and earlier ones granted access in some unclear cases. A fleet may depend on that, so each case needs a choice.
@@ -44,4 +47,90 @@ func checkClientCerts(a Access) (err error) {
 // isOff reports whether a listener has no address. Some listeners of gateways have their address in another key, and count as on.
 func (a Access) isOff(listener string) bool {
 	return a.Config.Has(listener) && slices.Contains([]string{"", "off"}, a.Config.Text(listener))
+}
+
+// checkInternalZone concerns the programs on port 11883, which have bypassed all rules and have needed no tenant.
+func checkInternalZone(a Access) error {
+	const key = "zone.internal.enable_acl"
+	if a.isStated(key) || !a.Config.Bool(key) || !a.usesInternalZone() || !a.hasRules() && len(a.Stored.Tenants()) == 0 && !a.Config.Bool("tenants.required") {
+		return nil
+	}
+	return fmt.Errorf("the zone internal, which serves port 11883, now checks the access rules and tenants like every other zone, and MQTT 3 cannot "+
+		"tell a client that a message was denied. If its clients are superusers or have rules, or nothing uses it, start the node once with --set %[1]s=on; "+
+		"to let them bypass all rules as before, add %[1]s = off to the configuration", key)
+}
+
+// usesInternalZone covers tenants and the listeners of gateways too.
+func (a Access) usesInternalZone() bool {
+	const zone = "internal"
+	return slices.ContainsFunc(a.Config.Listeners(), func(l config.Listener) bool { return l.Zone == zone }) ||
+		slices.ContainsFunc(a.Stored.Tenants(), func(t raftstore.Tenant) bool { return t.Zone == zone }) ||
+		slices.ContainsFunc(a.Config.Values(), func(v config.Value) bool {
+			return v.Row.Plugin != "" && strings.HasSuffix(v.Key, ".zone") && v.Text == zone
+		})
+}
+
+// hasRules reports whether more than the built-in rules may deny a topic. Only the servers and tokens of most plugins know their rules.
+func (a Access) hasRules() bool {
+	hasList := false
+	a.Stored.EachAccessList(0, func(*raftstore.AccessList) bool {
+		hasList = true
+		return false
+	})
+	return a.Rules != nil || hasList && a.Config.Bool("mqtt.user_acl") || a.Config.String(config.NoMatchKey) == "deny" ||
+		slices.ContainsFunc(a.Plugins, func(plugin string) bool { return !slices.Contains(config.UserPlugins(), plugin) })
+}
+
+func checkSampleSecret(a Access) error {
+	const key = "auth.jwt.secret"
+	hasKey := a.isStated(key) || a.Config.String("auth.jwt.pubkey") != "" || a.Config.String("auth.jwt.jwks") != ""
+	if hasKey || !slices.Contains(a.Plugins, "auth_jwt") {
+		return nil
+	}
+	return fmt.Errorf("auth_jwt has no key, and no longer accepts the tokens of local clients that are signed with EMQ's sample secret. "+
+		"Set %[1]s to the secret of your tokens, or to accept no token, start the node once with --set %[1]s=", key)
+}
+
+// checkDefaultPassword concerns the console users and local scripts of a node whose password would have ended with its first login.
+func checkDefaultPassword(a Access) error {
+	listeners := []string{"dashboard.listener.http", "dashboard.listener.https", "management.listener.http", "management.listener.https"}
+	isServed := slices.ContainsFunc(listeners, func(l string) bool { return !a.isOff(l) })
+	u, exists := a.Stored.User(a.Config.String("dashboard.default_user.login"))
+	if len(a.Plugins) == 0 || !a.Config.EndsDefaultPassword() || !isServed || !exists || !u.Check(raftstore.DefaultPassword) {
+		return nil
+	}
+	return fmt.Errorf("the node has logins, but the admin user %[1]q still has the default password, with which any account or forwarder on this machine "+
+		"controls it. Set another one with \"lacewing ctl admins passwd %[1]s\" in the earlier release, or in %[2]s; "+
+		"to keep the default, add %[2]s = public to the configuration", u.Name, config.AdminPasswordKey)
+}
+
+// checkDefaultRulesQueries concerns the backends that 0.12.0 asked for rules without confining a client that has none. checkClientsWithoutRows
+// covers the releases before it.
+func checkDefaultRulesQueries(a Access) (err error) {
+	wasOpen := a.Config.IsAuto(config.NoMatchKey) && !a.Rules.HasAllowRule() && !a.Rules.DecidesEverything()
+	if !wasOpen || a.predates012() {
+		return nil
+	}
+	for _, plugin := range a.Plugins {
+		prefix := keyPrefix(plugin)
+		if a.Config.ConfinesClientsWithoutRows(prefix) && !a.Config.StatesRulesQuery(prefix) && !a.isStated(prefix+".acl_nomatch") {
+			err = errors.Join(err, a.askAboutClientsWithoutRows(plugin))
+		}
+	}
+	return err
+}
+
+// checkAnonymousUsernames concerns devices that have no password, and get their rights from the username that they send.
+func checkAnonymousUsernames(a Access) error {
+	isOpen := func(l config.Listener) bool {
+		return a.Config.Zone(l.Zone).Anonymous == config.AllAnonymous && a.Config.Bool("zone."+l.Zone+".enable_authn")
+	}
+	isChosen := a.isStated(config.TrustUsernamesKey) || a.Config.Bool(config.TrustUsernamesKey)
+	grants := a.findGrantsByUsername()
+	if isChosen || len(a.Plugins) == 0 || len(grants) == 0 || !slices.ContainsFunc(a.Config.Listeners(), isOpen) {
+		return nil
+	}
+	return fmt.Errorf("beside a login plugin, the username of an anonymous client no longer gives rights, and MQTT 3 cannot tell a client that a "+
+		"message was denied. Rights by username can come from %s. If your anonymous clients need none, start the node once with --set %[2]s=off; "+
+		"to trust every username as before, add %[2]s = on to the configuration", strings.Join(grants, ", "), config.TrustUsernamesKey)
 }

@@ -25,14 +25,14 @@ const autoNomatch, perClientNomatch = "auto", "per_client"
 // is its default in EMQ.
 func NomatchKey(plugin, name, original string) config.Key {
 	k := config.Key{
-		Name: name, Type: config.Enum, Enum: []string{autoNomatch, perClientNomatch, "ignore", "deny", "deny_all", "allow"}, Default: original, Auto: "ignore", Plugin: plugin,
+		Name: name, Type: config.Enum, Enum: []string{autoNomatch, perClientNomatch, "ignore", "deny", "deny_all", "allow"}, Default: original, Auto: "ignore", Plugin: plugin, KeepsSamples: true,
 		Guards: config.Topics, Order: []string{"deny_all", "deny", autoNomatch, perClientNomatch, "ignore", "allow"},
 		Doc: "What happens when none of a client's rules matches a topic. ignore passes the topic to the next " +
 			"plugin and the ACL file. So do auto and per_client, but the client's allow rules then count for mqtt.acl_nomatch = auto. " +
 			"deny rejects the topic if the client has any rules in this backend, and " +
 			"otherwise acts like ignore. deny_all always rejects the topic, like deny in EMQ 2.0 and 2.1. allow " +
-			"always permits the topic. If the query for rules is set, and this key is auto or not set, mqtt.acl_nomatch = auto " +
-			"confines every client, even one without rules here.",
+			"always permits the topic. If the backend is asked for rules, and this key is auto or not set, mqtt.acl_nomatch = auto " +
+			"confines every client, even one without rules here. In LDAP, that concerns the entries of the class mqttUser.",
 	}
 	if original == "ignore" {
 		k.Default, k.Original = autoNomatch, original
@@ -42,6 +42,9 @@ func NomatchKey(plugin, name, original string) config.Key {
 
 // All reports whether the policy also applies to clients that the server has no record of.
 func (n Nomatch) All() bool { return n.confinesAll || n.decidesAll() }
+
+// PerClient returns the policy without the confinement of clients that have no rules.
+func (n Nomatch) PerClient() Nomatch { return Nomatch{Policy: n.Policy} }
 
 func (n Nomatch) decidesAll() bool { return n.Policy == "deny_all" || n.Policy == "allow" }
 

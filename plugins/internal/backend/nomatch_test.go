@@ -53,12 +53,12 @@ func TestWhichPoliciesLetAllowRowsConfine(t *testing.T) {
 	}
 }
 
-func TestStatedQueryConfinesClientsWithoutRows(t *testing.T) {
+func TestQueryConfinesClientsWithoutRows(t *testing.T) {
 	keys := []config.Key{{Name: "auth.x.acl_query", Type: config.String, Default: "sample", Plugin: "auth_x", Doc: "A key."}, NomatchKey("auth_x", "auth.x.acl_nomatch", "ignore")}
 	table, err := config.NewTable(config.Core(), keys)
 	testkit.Must(t, err)
 	for settings, want := range map[string]bool{
-		"":                   false,
+		"":                   true,
 		"auth.x.acl_query=":  false,
 		"auth.x.acl_query=q": true,
 		"auth.x.acl_query=q auth.x.acl_nomatch=auto":       true,

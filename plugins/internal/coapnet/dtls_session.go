@@ -3,11 +3,13 @@ package coapnet
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	"github.com/pion/transport/v5/deadline"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 	"github.com/lacewing-mqtt/lacewing/internal/certname"
 	"github.com/lacewing-mqtt/lacewing/internal/overload"
 )
@@ -133,8 +136,24 @@ func (n *session) handshake(ctx context.Context) error {
 		subject := certname.Parse(der)
 		_, name := subject.CommonNames()
 		n.cert = &engine.PeerCert{CommonName: name, Subject: subject.DN(), DER: string(der)}
+		return n.recordTrust(state.PeerCertificates)
 	}
 	return nil
+}
+
+// recordTrust verifies the client's certificate again, because the library does not reveal which CA it has found.
+func (n *session) recordTrust(sent [][]byte) error {
+	socket := n.socket
+	current := func() *x509.CertPool { return socket.TLS().ClientCAs }
+	all, err := x509.ParseCertificates(slices.Concat(sent...))
+	if err != nil {
+		return err
+	}
+	chains, err := all[0].Verify(certfile.ClientOptions(current(), all[1:]))
+	if err == nil {
+		n.cert.Trust = certfile.NewTrust(chains[0], current)
+	}
+	return err
 }
 
 // ReadFrom implements net.PacketConn. The library interrupts it by setting the deadline.

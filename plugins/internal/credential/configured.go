@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -49,6 +50,8 @@ func (p *Plugin) applyWhenLeader(ctx context.Context, apply func(context.Context
 type storedTable struct {
 	store      *raftstore.Store
 	kind, algo string
+	confines   bool // see raftstore.WithConfinement
+	log        *slog.Logger
 }
 
 func (s storedTable) Kind() string { return s.kind }
@@ -67,7 +70,7 @@ func (s storedTable) verifierIn(v raftstore.View, name string) string {
 	if !exists {
 		return ""
 	}
-	c.Superuser, c.Version = false, 0
+	c.Superuser, c.Version, c.HasOlderLogins = false, 0, false
 	text, _ := json.Marshal(c) // the store encodes it in the same way
 	return string(text)
 }
@@ -96,8 +99,14 @@ func (s storedTable) Put(ctx context.Context, stated configured.Credential, was 
 	if was != "" {
 		return s.store.PutCredential(s.expecting(ctx, c.ID, was), c, raftstore.IfPresent)
 	}
+	if s.confines {
+		ctx = raftstore.WithConfinement(ctx)
+	}
 	if err = s.store.PutCredential(ctx, c, raftstore.IfAbsent); errors.Is(err, raftstore.ErrExists) {
 		return configured.ErrChanged
+	}
+	if l := s.store.View().AccessList(c.ID); err == nil && s.store.ConfinesNewUsers(ctx) && l != nil && l.IsDeleted() {
+		s.log.Warn("configured user starts confined, because lists are in use: give it rules with lacewing ctl acl user set", "username", c.ID)
 	}
 	return err
 }

@@ -85,7 +85,7 @@ func (p *Plugin) Start(ctx context.Context, env plugins.Env) error {
 	if err != nil {
 		return err
 	}
-	table := storedTable{p.store, p.Table.Kind, env.Config.String(p.Table.Prefix + ".password_hash")}
+	table := storedTable{p.store, p.Table.Kind, env.Config.String(p.Table.Prefix + ".password_hash"), p.Table.Kind == "auth_username" && env.Config.KeepsListsConfining(), p.log}
 	apply := func(ctx context.Context) error { return env.Credentials.Apply(ctx, table, stated, p.log) }
 	if err = apply(ctx); err != nil && !errors.Is(err, raftstore.ErrNoLeader) {
 		return err

@@ -29,6 +29,8 @@ func (p *Plugin) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.A
 		return nil, backend.ClientFault{Err: err}
 	case p.tableless.Load() == nil || !p.Database.NoTable(err): // a table that disappears later is a failure
 		return nil, err
+	case !p.statesRules: // the default query has found no table, so the operator keeps no rules here
+		return p.policy.NewRules(c).Finish(p.nomatch.PerClient(), false)
 	}
 	unsafe := unsafeInTopics(p.acl.ResultNames(), values)
 	list := p.policy.NewRules(c)

@@ -68,22 +68,23 @@ type Connection struct {
 type Plugin struct {
 	Database Database
 
-	db        *sql.DB
-	probe     *sql.DB // the connection of the health check
-	server    *backend.Server
-	policy    *backend.Policy
-	timeout   time.Duration
-	pool      int
-	form      password.Form
-	emqx5     bool // see backend.FormatKey
-	login     *query
-	super     *query
-	acl       *query
-	nomatch   backend.Nomatch
-	anonymous backend.Anonymous
-	removes   []func()
-	shipped   bool                  // acl_query is the one in EMQ's files
-	tableless atomic.Pointer[error] // the error while its table has been missing since the start, or nil
+	db          *sql.DB
+	probe       *sql.DB // the connection of the health check
+	server      *backend.Server
+	policy      *backend.Policy
+	timeout     time.Duration
+	pool        int
+	form        password.Form
+	emqx5       bool // see backend.FormatKey
+	login       *query
+	super       *query
+	acl         *query
+	nomatch     backend.Nomatch
+	anonymous   backend.Anonymous
+	removes     []func()
+	shipped     bool                  // acl_query is the one in EMQ's files
+	statesRules bool                  // acl_query is set
+	tableless   atomic.Pointer[error] // the error while its table has been missing since the start, or nil
 }
 
 // Start implements [plugins.Plugin]. It does not wait for the database.
@@ -159,7 +160,7 @@ func (p *Plugin) configure(cfg *config.Config) (err error) {
 	}
 	p.shipped = strings.Join(strings.Fields(strings.TrimRight(cfg.String(p.acl.key), "; \t")), " ") == shippedRules
 	p.pool = cfg.Int(d.Prefix + ".pool")
-	p.nomatch = backend.ReadNomatch(cfg, d.Prefix)
+	p.nomatch, p.statesRules = backend.ReadNomatch(cfg, d.Prefix), cfg.StatesRulesQuery(d.Prefix)
 	return nil
 }
 

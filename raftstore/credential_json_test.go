@@ -12,8 +12,8 @@ import (
 )
 
 func FuzzUnmarshalCredentials(f *testing.F) {
-	usual := []Credential{{ID: "a"}, {Salt: []byte{}}, {"kind", "id", "sha256", []byte("salt"), "00ff", &Scram{4096, []byte("a"), []byte("b")}, true, 7}}
-	command, err := json.Marshal(putCredentials{usual, ReplaceExisting, 20, true, RevokeLogins})
+	usual := []Credential{{ID: "a"}, {Salt: []byte{}}, {"kind", "id", "sha256", []byte("salt"), "00ff", &Scram{4096, []byte("a"), []byte("b")}, true, 7, true}}
+	command, err := json.Marshal(putCredentials{usual, ReplaceExisting, 20, true, RevokeLogins, 1})
 	testkit.Must(f, err)
 	f.Add(string(command))
 	f.Add(`{"ID":"a","id":"\ud800","Kind":"` + "\xff" + `","salt":"YQ\n==","unknown":1,"scram":null}`)

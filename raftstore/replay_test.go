@@ -57,7 +57,7 @@ func randomCommand(rng *rand.Rand) (kind, any) {
 	case cmdPluginConfig:
 		return k, pluginConfig{node, pick("p", 3), []Pair{{key, "1"}, {pick("key", 5), "2"}}, []string{key}, 5}
 	case cmdPutCredential:
-		return k, putCredential{Credential{Kind: "auth_username", ID: who, Algo: "sha256", Salt: []byte{1}, Hash: "x", Superuser: len(who)%2 == 0}, When(rng.IntN(3)), 5, "", true, false, Revocation(len(who) % 3)}
+		return k, putCredential{Credential{Kind: "auth_username", ID: who, Algo: "sha256", Salt: []byte{1}, Hash: "x", Superuser: len(who)%2 == 0}, When(rng.IntN(3)), 5, "", true, false, Revocation(len(who) % 3), 0}
 	case cmdDeleteCredential:
 		return k, deleteCredential{Kind: "auth_username", ID: who}
 	case cmdPutMember:

@@ -47,13 +47,14 @@ const (
 	limitShare   limit = "the publisher or a subscriber has reached its share of the message store"
 	limitPeer    limit = "another node has no room for the message"
 	limitDelayed limit = "the limit on the number or size of delayed messages is reached"
+	limitHook    limit = "a plugin cannot process messages at present"
 
 	limitRetainedSize  limit = "the payload of the retained message exceeds retainer.max_payload_size"
 	limitRetainedCount limit = "the number of retained messages has reached retainer.max_retained_messages"
 )
 
-// hookLimits are the limits at which Engine.Delay rejects a message. message.Flags.Rejected is an index into them.
-var hookLimits = [...]limit{"", limitStore, limitMemory, limitDelayed, limitRetainedSize, limitRetainedCount, limitShare}
+// hookLimits are the limits at which a Publish hook or Engine.Delay rejects a message. message.Flags.Rejected is an index into them.
+var hookLimits = [...]limit{"", limitStore, limitMemory, limitDelayed, limitRetainedSize, limitRetainedCount, limitShare, limitHook}
 
 func setExceeded(m *Message, l limit) {
 	message.FlagsOf(m).Rejected = uint8(slices.Index(hookLimits[:], l))

@@ -178,7 +178,11 @@ func (e *Engine) callHooksFor(publisher qos2Packet, hooks []func(*Message) (bool
 		e.delayed.notePublisher(m, publisher)
 		defer e.delayed.takePublisher(m)
 	}
-	return callPublishHooks(hooks, m)
+	handled, code, n = callPublishHooks(hooks, m)
+	if code == packet.ServerUnavailable { // an acknowledgement would make an MQTT 3 publisher discard the message
+		setExceeded(m, limitHook)
+	}
+	return handled, code, n
 }
 
 func (d *delayed) notePublisher(m *Message, publisher qos2Packet) {

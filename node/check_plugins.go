@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/plugins/statsd"
 )
@@ -57,8 +58,13 @@ func (t trialPlugin) try(ctx context.Context, env plugins.Env) error {
 	n, cfg, create := t.checker.node, env.Config, t.New
 	changes, layer := n.overrides(), n.withOverrides
 	switch t.Name {
-	case plugins.BridgePlugin, "lua_hook", "reloader": // they would connect, run scripts or write a log
+	case plugins.BridgePlugin, "reloader": // they would connect or write a log
 		return nil
+	case luahook.Name: // it would run the scripts
+		if errors.Is(errors.Join(t.checker.errs...), luahook.ErrNoChoice) { // the upgrade has asked already
+			return nil
+		}
+		return luahook.CheckChoice(cfg)
 	case "management", "dashboard":
 		t.checker.checkHTTP(t.Name)
 		return nil

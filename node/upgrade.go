@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
+	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -37,6 +38,7 @@ func (n *Node) accessOf(base *config.Config) upgrade.Access {
 	a := upgrade.Access{Directory: directoryOf(base), Stored: view}
 	a.Config, _ = n.layered(base, runtime.Overrides)
 	a.Plugins = slices.DeleteFunc(n.authPlugins(), func(name string) bool { return !slices.Contains(runtime.Running, name) })
+	a.RunsScripts = slices.Contains(runtime.Running, luahook.Name)
 	if latest, inUse := view.AccessRules(); inUse {
 		a.Rules, _ = acl.Parse("cluster rules", bytes.NewReader(latest.Text))
 	} else if set, err := parseACLFile(a.Config.Path(config.ACLFileKey)); err == nil && set.file != "" {

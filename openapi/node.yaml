@@ -1500,6 +1500,17 @@ components:
         calls: {type: integer, format: int64, description: Number of calls since the script was loaded.}
         failures: {type: integer, format: int64, description: 'Number of failed calls, whether or not they were logged.'}
         error: {type: string, description: 'The most recent error, with its file and line.'}
+        latest_failures: {type: array, items: {$ref: '#/components/schemas/ScriptFailure'}, description: 'The latest 20 failed calls, newest first.', x-go-type-skip-optional-pointer: true}
+
+    ScriptFailure:
+      type: object
+      required: [at, hook, client_id, topic, reason]
+      properties:
+        at: {type: string, format: date-time}
+        hook: {type: string, description: The function that has failed.}
+        client_id: {type: string}
+        topic: {type: string, description: 'The topic or the topic filter, if the event has one.'}
+        reason: {type: string, description: The error. It can quote the payload.}
 
     NewPassword:
       type: object

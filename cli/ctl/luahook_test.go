@@ -18,12 +18,14 @@ func TestLuahook(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "a.lua"), []byte(source), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	n := start(t, "lua_hook.dir="+dir, "plugins.loaded=management,lua_hook")
+	n := start(t, "lua_hook.dir="+dir, "lua_hook.on_error=continue", "plugins.loaded=management,lua_hook")
 	for _, c := range [][2]string{
 		{"publish t p", ""},
 		{"luahook list", "a loaded 1 1 on_message_publish a.lua:1: no"},
 		{"luahook reload a.lua", "reloaded script a.lua"},
 		{"luahook list", "a loaded 0 0 on_message_publish -"},
+		{"luahook failures a.lua", " t a.lua:1: no"},
+		{"luahook failures b", "script b does not exist"},
 		{"luahook unload a", "unloaded script a"},
 		{"luahook list", "a unloaded 0 0 - -"},
 		{"luahook load a", "loaded script a"},

@@ -635,7 +635,8 @@ func TestPrintedTranslationIsEquivalent(t *testing.T) {
 	testkit.Must(t, err)
 	got := keys{}
 	for _, change := range config.Diff(translated, own) {
-		if k, _, _ := table().Lookup(change.Key); !strings.HasPrefix(k.Plugin, "auth_") || own.ListsPlugin(k.Plugin) {
+		k, _, _ := table().Lookup(change.Key)
+		if hasOriginalDefaults := strings.HasPrefix(k.Plugin, "auth_") || k.Plugin == "lua_hook"; !hasOriginalDefaults || own.ListsPlugin(k.Plugin) {
 			got[change.Key] = change.New
 		}
 	}

@@ -396,6 +396,7 @@ func TestManualKeys(t *testing.T) {
 func startNodeWithAllMetrics(t *testing.T) string {
 	settings := testkit.NodeSettings(map[string]string{
 		"node.data_dir": filepath.Join(t.TempDir(), "data"), "plugins.loaded": "dashboard,retainer,delayed_publish,coap,auth_http,lua_hook",
+		"lua_hook.on_error":                "continue",
 		"lua_hook.dir":                     filepath.Dir(testkit.WriteFile(t, filepath.Join(t.TempDir(), "idle.lua"), []byte(`function on_message_acked() end function register_hook() return "on_message_acked" end`))),
 		"schema_registry.schemas.any.type": "json", "schema_registry.schemas.any.source": "{}", "schema_validation.idle.topics": "idle", "schema_validation.idle.schema": "any",
 		"auth.http.auth_req": "http://" + testkit.Address(t), "auth.http.acl_req": "http://" + testkit.Address(t),

@@ -85,6 +85,7 @@ function on_message_publish(_, _, topic, payload, qos, retain)
   return topic, payload, qos, retain
 end
 function register_hook() return "on_message_publish" end`)
+	succeed(t, dirOf(from), "", "config", "set", "lua_hook.on_error=reject")
 	succeed(t, dirOf(from), "", "plugins", "load", "lua_hook")
 	succeed(t, dirOf(from), "not in the backup: "+keys, "backup", "--full", file)
 	succeed(t, dirOf(from), "drop.lua", "restore", "--check", file)

@@ -30,7 +30,7 @@ func TestFeatures(t *testing.T) {
 		s.row("explain", explain)
 		s.row("rules", republish)
 		s.row("scripts", scripts)
-	}, "lua_hook.dir="+dir)
+	}, "lua_hook.dir="+dir, "lua_hook.on_error=continue")
 }
 
 func listedRetained(s site) {

@@ -44,6 +44,11 @@ func (h *handlers) ListScripts(ctx context.Context, _ api.ListScriptsRequestObje
 			Name: s.Name, File: s.Path, State: api.ScriptState(s.State), Hooks: append([]string{}, s.Hooks...),
 			Calls: s.Calls, Failures: s.Failures,
 		}
+		for _, f := range s.Latest {
+			out[i].LatestFailures = append(out[i].LatestFailures, api.ScriptFailure{
+				At: f.At.UTC(), Hook: f.Hook, ClientId: f.ClientID, Topic: f.Topic, Reason: audit.RemoteError(ctx, f.Reason),
+			})
+		}
 		if s.Error != "" {
 			out[i].Error = new(audit.RemoteError(ctx, s.Error))
 		}

@@ -43,9 +43,10 @@ const (
 	Applying // the stored settings are not in effect
 	PluginMissing
 	PluginFailed
-	CatchingUp // the sessions of a new member have no copies yet
-	Unmigrated // the node has not imported the users and rules of EMQX 5 yet
-	Tiebreaker // cluster.role
+	ScriptMissing // a Lua script that may filter messages cannot load
+	CatchingUp    // the sessions of a new member have no copies yet
+	Unmigrated    // the node has not imported the users and rules of EMQX 5 yet
+	Tiebreaker    // cluster.role
 	Drain
 	NoQuorum
 	DiskFull       // the node passes its persistent sessions to nodes that have room
@@ -57,7 +58,7 @@ const (
 var states = [conditions]State{
 	Outside:  Retired,
 	Starting: Waiting, Expected: Waiting, Joining: Waiting, Refused: Waiting, Stale: Waiting, Salvaged: Waiting,
-	Unmigrated: Closed,
+	Unmigrated: Closed, ScriptMissing: Closed,
 	Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed, PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
 	Tiebreaker: Voting,
 	Drain:      Draining,

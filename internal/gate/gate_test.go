@@ -17,7 +17,7 @@ func TestActivitiesOfEachState(t *testing.T) {
 		Starting: Waiting, Expected: Waiting, Joining: Waiting, Refused: Waiting, Stale: Waiting, Salvaged: Waiting,
 		Unmigrated: Closed,
 		Inheriting: Closed, Lone: Closed, Restoring: Closed, ACLMissing: Closed, Applying: Closed,
-		PluginMissing: Closed, PluginFailed: Closed, CatchingUp: Closed,
+		PluginMissing: Closed, PluginFailed: Closed, ScriptMissing: Closed, CatchingUp: Closed,
 		Tiebreaker: Voting, Drain: Draining, NoQuorum: Isolated, DiskFull: Degraded, ListenerClosed: Degraded, LoginRejected: Degraded,
 	}
 	for c := range conditions {

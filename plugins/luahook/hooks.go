@@ -103,8 +103,8 @@ func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCo
 	if hidden(m.Topic) {
 		return false, packet.Success
 	}
-	if p.blocks.Load() {
-		return false, packet.ImplementationSpecificError
+	if p.holds.Load() {
+		return false, packet.ServerUnavailable // no MQTT 3 publisher gets an acknowledgement for that
 	}
 	c := engine.ClientName{ClientID: m.From, Username: m.Username, HasUsername: m.HasUsername}
 	var buf [4]lua.LValue
@@ -117,7 +117,7 @@ func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCo
 		}
 		if ok {
 			if next, err := readMessage(results); err != nil {
-				s.failResult(onPublish, c, err)
+				s.failResult(onPublish, c, now.topic, err)
 				ok = false
 			} else if now = next; hidden(now.topic) {
 				break
@@ -144,7 +144,7 @@ func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCo
 // filter passes the topic filter of a SUBSCRIBE or UNSUBSCRIBE through each script in turn. Scripts see the filter
 // without $share/group/, $queue/ or $local/, so a client cannot bypass them with a prefix.
 func (p *Scripts) filter(e event, c *engine.ClientInfo, sub *engine.Subscription) packet.ReasonCode {
-	if bare, _ := topic.CutLocal(sub.Filter); e == onSubscribe && !hidden(bare) && p.blocks.Load() {
+	if bare, _ := topic.CutLocal(sub.Filter); e == onSubscribe && !hidden(bare) && p.holds.Load() {
 		return packet.ImplementationSpecificError
 	}
 	now := *sub
@@ -159,7 +159,7 @@ func (p *Scripts) filter(e event, c *engine.ClientInfo, sub *engine.Subscription
 		}
 		if ok {
 			if err := readFilter(results, &now); err != nil {
-				s.failResult(e, names(c), err)
+				s.failResult(e, names(c), bare, err)
 				ok = false
 			}
 		}

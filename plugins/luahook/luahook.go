@@ -1,9 +1,10 @@
 // Package luahook is the plugin that calls Lua scripts when clients connect, disconnect, subscribe and publish. The
 // hook functions, their arguments and their results are compatible with EMQ's lua_hook. If a script fails, the error is
-// logged and raises an alarm, and the event continues unchanged unless lua_hook.on_error rejects it.
+// logged and raises an alarm, and lua_hook.on_error says whether the event continues. No script is loaded until that key is set.
 package luahook
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/eventalarm"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook/internal/sandbox"
@@ -54,8 +56,9 @@ var keys = []config.Key{
 		Doc: "Maximum memory that one call of a script may allocate for strings, tables and functions, including garbage.",
 	},
 	{
-		Name: "lua_hook.on_error", Type: config.Enum, Enum: []string{"continue", "reject"}, Default: "continue", Plugin: Name,
-		Doc: "What happens to a message or subscription on which a script fails. With continue, it passes unchanged. Use reject if a script validates or filters. All messages and subscriptions are then also rejected while a script cannot load.",
+		Name: onErrorKey, Type: config.Enum, Enum: []string{"continue", "reject"}, Original: "continue", Plugin: Name,
+		Doc: "What happens to a message or subscription on which a script fails. It must be set before a script is loaded. With continue, the message passes unchanged. " +
+			"With reject, it is dropped, which MQTT 3 cannot tell its publisher, and the node does not serve clients if a script cannot load when the plugin starts.",
 	},
 	{
 		Name: "lua_hook.env", Type: config.List, Plugin: Name,
@@ -68,6 +71,7 @@ type settings struct {
 	folders folders
 	limits  sandbox.Limits
 	env     []string
+	onError string // empty until the operator has chosen
 }
 
 // Scripts is the running plugin. Its methods accept the name of a script with or without ".lua".
@@ -75,7 +79,9 @@ type Scripts struct {
 	engine  *engine.Engine
 	log     *slog.Logger
 	rejects atomic.Bool // lua_hook.on_error is reject
-	blocks  atomic.Bool // it is reject, and a script has failed to load
+	holds   atomic.Bool // the node must not serve; see hold.go
+	gate    *gate.Gate
+	active  func(plugin string) bool
 	alarms  *eventalarm.Set
 
 	bound    [events]atomic.Pointer[[]*script] // the scripts of each event, sorted by file name
@@ -83,35 +89,47 @@ type Scripts struct {
 
 	mu sync.Mutex // guards the fields below; hooks never take it
 	settings
-	loaded map[string]*script // by file name; nil when the plugin has stopped
-	broken map[string]error   // the scripts that failed to load, by file name
-	remove [events]func()     // unregisters the hook of each event; nil if the event has none
+	loaded     map[string]*script // by file name; nil when the plugin has stopped
+	broken     map[string]error   // the scripts that failed to load, by file name
+	unreadable error              // why the folders could not be read, if that holds the node
+	remove     [events]func()     // unregisters the hook of each event; nil if the event has none
 }
 
-// Start loads all scripts. A script that fails to load does not affect the other scripts or the node.
-func (p *Scripts) Start(ctx context.Context, env plugins.Env) error {
+// Start loads all scripts. Unless lua_hook.on_error is continue, a script that cannot load makes the command that loads the plugin fail.
+// If the plugin is already meant to run, that script holds the node instead.
+func (p *Scripts) Start(_ context.Context, env plugins.Env) error {
 	p.engine, p.log, p.alarms, p.settings = env.Engine, env.Logger, eventalarm.New(env.Engine), settings{}
-	err := p.Configure(ctx, env.Config)
+	p.gate, p.active = env.Gate, env.Active
+	err := p.configure(env.Config, p.isMeantToRun())
 	if err != nil {
 		p.alarms.Close()
+		p.setGate(nil) // an earlier instance may have held the node
 	}
 	return err
 }
 
 // Configure implements plugins.Configurer. It loads the scripts again with the new settings, and replaces the running ones only when
-// all of those have loaded, so that no event passes without its scripts.
-func (p *Scripts) Configure(_ context.Context, cfg *config.Config) (err error) {
-	next := settings{env: cfg.List("lua_hook.env"), limits: sandbox.Limits{
+// all of those have loaded, so that no event passes without its scripts. It refuses settings that would begin to hold the node.
+func (p *Scripts) Configure(_ context.Context, cfg *config.Config) error {
+	return p.configure(cfg, p.holds.Load())
+}
+
+func (p *Scripts) configure(cfg *config.Config, mayHold bool) error {
+	next := settings{env: cfg.List("lua_hook.env"), onError: cfg.String(onErrorKey), limits: sandbox.Limits{
 		Instructions: int64(cfg.Int("lua_hook.max_instructions")),
 		Time:         cfg.Duration("lua_hook.max_time"),
 		Memory:       cfg.Bytes("lua_hook.max_memory"),
 	}}
-	if next.folders, err = openFolders(cfg, p.log); err != nil {
-		return err
+	var files map[string]string
+	var unreadable error
+	if next.folders, unreadable = openFolders(cfg, p.log); unreadable == nil {
+		files, unreadable = next.folders.list(extension)
 	}
-	files, err := next.folders.list(extension)
-	if err != nil {
-		return err
+	if unreadable != nil {
+		if !mayHold || next.onError != "reject" {
+			return unreadable
+		}
+		next.folders = nil // so that the next attempt reads all scripts
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -126,16 +144,23 @@ func (p *Scripts) Configure(_ context.Context, cfg *config.Config) (err error) {
 			opened = append(opened, s)
 		case p.loaded[file] != nil:
 			return fmt.Errorf("the running script %s cannot be loaded again with these settings; fix it or unload it first: %w", file, err)
+		case !mayHold && next.holdsFor(err):
+			return fmt.Errorf("script %s cannot load: %w%s", file, err, adviceFor(err, "; "+onErrorKey+" is reject, so fix or remove that file first"))
 		default:
 			broken[file] = err
 			p.log.Error("script failed to load", "script", file, "err", err)
 		}
 	}
-	p.settings, p.loaded, p.broken = next, map[string]*script{}, broken
-	for _, s := range opened {
-		p.put(s)
+	if unreadable != nil && len(p.loaded) > 0 {
+		return unreadable
 	}
-	p.rejects.Store(cfg.String("lua_hook.on_error") == "reject")
+	running := map[string]*script{}
+	for _, s := range opened {
+		p.takeOver(s)
+		running[s.file] = s
+	}
+	p.settings, p.loaded, p.broken, p.unreadable = next, running, broken, unreadable
+	p.rejects.Store(next.onError == "reject")
 	p.bind()
 	return nil
 }
@@ -144,17 +169,21 @@ func (p *Scripts) Configure(_ context.Context, cfg *config.Config) (err error) {
 func (p *Scripts) Stop(context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.loaded, p.broken = nil, nil
+	p.loaded, p.broken, p.unreadable = nil, nil, nil
 	p.bind()
+	if !p.isMeantToRun() { // otherwise the node stays closed until the next instance has its scripts
+		p.setGate(nil)
+	}
 	p.alarms.Close()
 	return nil
 }
 
-// Health reports the scripts that failed to load, because messages now pass them unchanged, or are all rejected. With
+// Health reports the scripts that failed to load, because messages now pass them unchanged, or the node does not serve. With
 // lua_hook.on_error = reject, it also reports that there is no script.
 func (p *Scripts) Health() []plugins.Outage { return *p.problems.Load() }
 
-// Load loads or reloads a script. If the new version fails to load, the running version stays in effect.
+// Load loads or reloads a script. If the new version fails to load, the running version stays in effect. A script that the
+// node has served without does not begin to hold it.
 func (p *Scripts) Load(name string) error {
 	return p.change(name, func(file string) error {
 		path, err := p.folders.find(file)
@@ -232,19 +261,33 @@ func (p *Scripts) change(name string, do func(file string) error) error {
 
 func (p *Scripts) load(file, path string) error {
 	s, err := p.open(p.settings, file, path)
-	if err == nil {
+	switch {
+	case err == nil:
 		p.put(s)
-	} else if p.loaded[file] != nil {
+	case p.loaded[file] != nil:
 		return fmt.Errorf("%w; the previous version is still running", err)
-	} else if p.broken[file] = err; p.rejects.Load() && !isModule(err) {
-		return fmt.Errorf("%w; %s", err, whileBlocked)
+	case !p.holdsFor(err):
+		p.broken[file] = err
+	case p.holds.Load():
+		p.broken[file] = err
+		return fmt.Errorf("%w%s", err, adviceFor(err, "; "+whileHeld))
+	default:
+		return fmt.Errorf("%w%s", err, adviceFor(err, "; messages pass without this script, and the node will not serve after a restart until you fix or disable it"))
 	}
 	return err
 }
 
 func (p *Scripts) put(s *script) {
+	p.takeOver(s)
 	p.loaded[s.file] = s
 	delete(p.broken, s.file)
+}
+
+// takeOver prepares a script for replacing its running version, if it has one.
+func (p *Scripts) takeOver(s *script) {
+	if old := p.loaded[s.file]; old != nil {
+		s.latest = old.latest
+	}
 	s.log.Info("script loaded", "hooks", s.hooks())
 }
 
@@ -260,41 +303,47 @@ func (p *Scripts) unload(file string) (known bool) {
 
 func isModule(err error) bool { return errors.Is(err, errModule) }
 
-const whileBlocked = "lua_hook.on_error is reject, so all messages and subscriptions are rejected until you fix and load the script, or unload it"
-
 var errNoScript = errors.New("lua_hook.on_error is reject, but no script is loaded, so all messages and subscriptions pass unchecked; load a script, or unload the plugin")
 
-// reportBroken publishes the health of the scripts, and reports whether any has failed to load.
-func (p *Scripts) reportBroken() bool {
-	effect := "messages and subscriptions pass without it"
-	if p.rejects.Load() {
-		effect = whileBlocked
+// reportProblems publishes the health of the scripts, and returns why the node must not serve, or nil.
+func (p *Scripts) reportProblems() (hold error) {
+	var all []plugins.Outage
+	if p.unreadable != nil {
+		hold = fmt.Errorf("%w; %s is reject, so the node does not serve clients until you fix that and run: lacewing ctl plugins reload %s", p.unreadable, onErrorKey, Name)
+		all = append(all, plugins.Outage{What: "scripts", Message: "the scripts cannot be read", Why: hold})
 	}
-	var absent []plugins.Outage
 	for _, file := range slices.Sorted(maps.Keys(p.broken)) {
-		if err := p.broken[file]; !isModule(err) {
-			absent = append(absent, plugins.Outage{What: "script " + file, Message: "script " + file + " failed to load", Why: fmt.Errorf("%w; %s", err, effect)})
+		err := p.broken[file]
+		if isModule(err) {
+			continue
 		}
+		why := fmt.Errorf("%w; messages and subscriptions pass without it", err)
+		if p.holdsFor(err) {
+			why = fmt.Errorf("%w%s", err, adviceFor(err, "; "+whileHeld))
+			hold = cmp.Or(hold, describeHold(file, err))
+		}
+		all = append(all, plugins.Outage{What: "script " + file, Message: "script " + file + " failed to load", Why: why})
 	}
-	hasBroken := len(absent) > 0
-	if !hasBroken && len(p.loaded) == 0 && p.rejects.Load() {
-		absent = append(absent, plugins.Outage{What: "scripts", Message: "no script is loaded", Why: errNoScript})
+	if len(all) == 0 && len(p.loaded) == 0 && p.rejects.Load() {
+		all = append(all, plugins.Outage{What: "scripts", Message: "no script is loaded", Why: errNoScript})
 	}
-	p.problems.Store(&absent)
-	return hasBroken
+	p.problems.Store(&all)
+	return hold
 }
 
 // bind registers an engine hook for each event that has a script, and removes the others. A hook stays registered while
 // its scripts change, so no event is missed or seen twice.
 //
-// Nothing tells which events a broken script would handle, so it counts as failing on all that can be rejected. p.blocks is cleared
-// only after its successor has been bound.
+// A hold begins before the hooks change, and ends after the script that was missing has been bound.
 func (p *Scripts) bind() {
-	blocks := p.reportBroken() && p.rejects.Load()
-	if blocks {
-		p.blocks.Store(true)
+	hold := p.reportProblems()
+	if hold != nil {
+		p.holds.Store(true)
+		p.setGate(hold)
+	} else if p.loaded != nil {
+		defer p.setGate(nil)
 	}
-	defer p.blocks.Store(blocks)
+	defer p.holds.Store(hold != nil)
 	files := slices.Sorted(maps.Keys(p.loaded))
 	for e := range events {
 		var list []*script
@@ -304,7 +353,7 @@ func (p *Scripts) bind() {
 			}
 		}
 		p.bound[e].Store(&list)
-		needsHook := list != nil || blocks && (e == onPublish || e == onSubscribe)
+		needsHook := list != nil || hold != nil && (e == onPublish || e == onSubscribe)
 		if needsHook && p.remove[e] == nil {
 			p.remove[e] = p.engine.AddHooks(Name, p.hooks(e))
 		} else if !needsHook && p.remove[e] != nil {

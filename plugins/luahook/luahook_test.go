@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -34,6 +35,9 @@ type rig struct {
 
 type files map[string]string
 
+// noChoice is the setting that makes start leave lua_hook.on_error unset.
+const noChoice = onErrorKey
+
 func start(t testing.TB, scripts files, settings ...string) *rig {
 	t.Helper()
 	data := t.TempDir()
@@ -43,6 +47,10 @@ func start(t testing.TB, scripts files, settings ...string) *rig {
 	}
 	d := Descriptor()
 	d.New = func() plugins.Plugin { return r }
+	if !slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, onErrorKey) }) {
+		settings = append(settings, onErrorKey+"=continue")
+	}
+	settings = slices.DeleteFunc(settings, func(s string) bool { return s == noChoice })
 	r.Broker = plugintest.Start(t, d, append(settings, "node.data_dir="+data, "lua_hook.max_time=1m")...)
 	return r
 }

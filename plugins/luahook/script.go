@@ -35,18 +35,22 @@ type script struct {
 	withheld sync.Map     // the blocked environment variables that have been logged
 
 	calls, failures atomic.Int64
-	lastError       atomic.Value // string
+	lastError       atomic.Value    // string
+	latest          *latestFailures // shared with the earlier and later versions of the script
 }
 
 // open runs a file and calls its register_hook function.
 func (p *Scripts) open(with settings, file, path string) (*script, error) {
+	if with.onError == "" {
+		return nil, ErrNoChoice
+	}
 	chunk, err := compile(file, path)
 	if err != nil {
 		return nil, err
 	}
 	log := p.log.With("script", file)
 	s := &script{
-		file: file, path: path, log: log, alarms: p.alarms, rejects: &p.rejects,
+		file: file, path: path, log: log, alarms: p.alarms, rejects: &p.rejects, latest: new(latestFailures),
 		limited: loglimit.Logger(log, 10, time.Minute),
 		output:  loglimit.Logger(log, 100, time.Second),
 	}
@@ -130,22 +134,27 @@ func (s *script) call(e event, c engine.ClientName, buf []lua.LValue, more ...lu
 	s.calls.Add(1)
 	results, err := s.program.Call(functions[e], append(args, more...), buf)
 	if err != nil {
-		s.fail(e, c, err)
+		topic := ""
+		if len(more) > 0 && e != onConnected && e != onDisconnected { // all other hooks have a topic or a filter first
+			topic = more[0].String()
+		}
+		s.fail(e, c, topic, err)
 	}
 	return results, err == nil
 }
 
 // failResult records that a hook function has returned an invalid result.
-func (s *script) failResult(e event, c engine.ClientName, err error) {
+func (s *script) failResult(e event, c engine.ClientName, topic string, err error) {
 	where, _ := s.program.Defined(functions[e])
-	s.fail(e, c, fmt.Errorf("%s: %s %w", where, functions[e], err))
+	s.fail(e, c, topic, fmt.Errorf("%s: %s %w", where, functions[e], err))
 }
 
-func (s *script) fail(e event, c engine.ClientName, err error) {
+func (s *script) fail(e event, c engine.ClientName, topic string, err error) {
+	s.latest.add(Failure{time.Now(), functions[e], fmt.Sprintf("%.200s", c.ClientID), fmt.Sprintf("%.200s", topic), fmt.Sprintf("%.300s", err)})
 	s.failures.Add(1)
 	s.lastError.Store(err.Error())
 	s.limited.Error("script failed", "hook", functions[e], "clientid", c.ClientID, "err", err)
-	s.alarms.Raise(alarm.ScriptErrors.NewFor(s.file, functions[e]+" has failed"+s.describeEffect(e)+"; see the error with: lacewing ctl luahook list"))
+	s.alarms.Raise(alarm.ScriptErrors.NewFor(s.file, functions[e]+" has failed"+s.describeEffect(e)+"; see the errors with: lacewing ctl luahook failures "+s.file))
 }
 
 // describeEffect says what has happened to an event on which the script has failed.

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 )
 
 // State tells whether a script is running, or why it is not.
@@ -22,8 +24,35 @@ type Status struct {
 	Name, Path      string
 	State           State
 	Hooks           []string
-	Calls, Failures int64  // since the script was loaded
-	Error           string // the latest error
+	Calls, Failures int64     // since the script was loaded
+	Error           string    // the latest error
+	Latest          []Failure // newest first
+}
+
+// MaxFailures is the number of recent failures that a script keeps.
+const MaxFailures = 20
+
+// A Failure describes a failed call. Its texts may be shortened, and Reason may quote a payload.
+type Failure struct {
+	At                            time.Time
+	Hook, ClientID, Topic, Reason string
+}
+
+type latestFailures struct {
+	mu   sync.Mutex
+	list []Failure // guarded by mu: newest first
+}
+
+func (l *latestFailures) add(f Failure) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.list = slices.Insert(l.list[:min(len(l.list), MaxFailures-1)], 0, f)
+}
+
+func (l *latestFailures) get() []Failure {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.list)
 }
 
 // List returns the loaded scripts and those in the folders, in the order in which they are called.
@@ -53,7 +82,7 @@ func (p *Scripts) List() ([]Status, error) {
 		rows[file] = Status{Path: on[file], State: state, Error: err.Error()}
 	}
 	for file, s := range p.loaded {
-		row := Status{Path: s.path, State: Loaded, Hooks: s.hooks(), Calls: s.calls.Load(), Failures: s.failures.Load()}
+		row := Status{Path: s.path, State: Loaded, Hooks: s.hooks(), Calls: s.calls.Load(), Failures: s.failures.Load(), Latest: s.latest.get()}
 		row.Error, _ = s.lastError.Load().(string)
 		rows[file] = row
 	}

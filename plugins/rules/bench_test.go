@@ -181,7 +181,7 @@ func BenchmarkRatioOfLuaJSON(b *testing.B) {
 	testkit.Must(b, os.WriteFile(filepath.Join(dir, "scripts", "add.lua"), []byte(script), 0o600))
 	for name, payload := range map[string]string{"200 bytes": reading, "10 KB": batchOfReadings} {
 		b.Run(name, func(b *testing.B) {
-			ns := sideBySide(b, forwarderWith(b, luahook.Descriptor(), 1, payload, "node.data_dir="+dir), forwarder(b, 1, payload,
+			ns := sideBySide(b, forwarderWith(b, luahook.Descriptor(), 1, payload, "node.data_dir="+dir, "lua_hook.on_error=reject"), forwarder(b, 1, payload,
 				`rule.r.sql=SELECT map_put('line', 7, json_decode(payload)) AS v FROM "sensors/#"`, "rule.r.republish.topic=out", "rule.r.republish.payload=${v}"))
 			b.ReportMetric(ns[0], "ns/msg")
 			b.ReportMetric(ns[0]/ns[1], "ratio")

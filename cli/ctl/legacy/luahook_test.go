@@ -9,7 +9,7 @@ import (
 )
 
 func TestLuahook(t *testing.T) {
-	n := start(t)
+	n := start(t, "lua_hook.on_error=continue")
 	err := os.CopyFS(filepath.Join(n.Config().String("node.data_dir"), "scripts"), fstest.MapFS{
 		"test.lua": {Data: []byte("on_message_acked = print function register_hook() return 'on_message_acked' end")},
 	})

@@ -122,6 +122,7 @@ func (r *reader) addPlugin(name string, configured bool) {
 		f = changed("this source does not include the JWT secret", withEtc).asMissing()
 		r.noteLostAuth(name)
 	case name == "lua_hook":
+		r.setDefault("lua_hook.on_error", "continue")
 		f = changed("Lua scripts are not migrated, and they may reject clients or messages", "copy the scripts to lua_hook.dir on each node")
 		f.open = true
 	case ours[0] == "modules" && name != "modules":

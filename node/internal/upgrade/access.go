@@ -23,6 +23,7 @@ type Access struct {
 	Rules        *acl.Rules // the operator's common rules; nil for the built-in ones
 	HasAllowList bool       // the list of some user has an allow rule
 	Plugins      []string   // the authentication plugins that run
+	RunsScripts  bool       // the plugin lua_hook runs
 	// Stored is the node's metadata. In a check of the configuration, it has only the tables of a [raftstore.Excerpt].
 	Stored raftstore.View
 }

@@ -52,6 +52,7 @@ var steps = []struct {
 	{name: "ask about the zone internal", check: ifBefore013(checkInternalZone)},
 	{name: "ask about the sample secret of tokens", check: ifBefore013(checkSampleSecret)},
 	{name: "ask about the default admin password", check: ifBefore013(checkDefaultPassword)},
+	{name: "ask what a script's failure does", check: ifBefore013(checkScripts)},
 	{name: "keep refusing clients without a username", keep: keepRefusingWithoutUsername},
 	{name: "keep ignoring the names of servers", keep: keepIgnoringHostNames},
 	{name: "keep accepting any audience", keep: keepAcceptingAudiences},

@@ -61,6 +61,7 @@ type Connector struct {
 	Error   string // the latest error, without secrets
 	ErrorAt time.Time
 
+	Protocol      string         // bridges only: the version in use, as a value of proto_ver; empty until it is decided
 	Forwards      []string       // bridges only: the local topic filters that are forwarded
 	Subscriptions map[string]int // bridges only: the topic filters at the remote broker, with their QoS
 }

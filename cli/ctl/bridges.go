@@ -45,34 +45,10 @@ func (s *session) addBridge(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	version := ""
-	if strings.TrimSpace(settings[versionKey]) == "" {
-		version = s.chooseVersion(cmd, args[0], settings)
-	}
 	if err := apiclient.Do(s.Lacewing.CreateBridge(cmd.Context(), lacewing.NewBridge{Name: args[0], Settings: settings})); err != nil {
 		return err
 	}
-	return s.report(cmd, "created bridge %s%s", args[0], version)
-}
-
-const versionKey = "proto_ver"
-
-// chooseVersion adds MQTT 5 to the settings of a new bridge if the remote broker accepts it, and describes the result. Only that version
-// prevents echoes and reports denied messages at every broker.
-func (s *session) chooseVersion(cmd *cobra.Command, name string, settings lacewing.BridgeSettings) string {
-	trial := maps.Clone(settings)
-	trial[versionKey] = "mqttv5"
-	r, err := apiclient.Fetch[lacewing.BridgeTestResult](s.Lacewing.TestBridge(cmd.Context(), lacewing.BridgeTest{Name: &name, Settings: trial}))
-	if err == nil && r.Value.Ok {
-		settings[versionKey] = trial[versionKey]
-		return " with MQTT 5, which the remote broker has accepted"
-	}
-	why := orDash(r.Value.Error)
-	if err != nil { // if the settings are invalid, creating the bridge fails too
-		why = err.Error()
-	}
-	return fmt.Sprintf(" with MQTT 3.1.1, because a connection with MQTT 5 failed: %s; if the remote broker has MQTT 5, run: lacewing ctl bridges set %s proto_ver=mqttv5",
-		clean(why), name)
+	return s.report(cmd, "created bridge %s", args[0])
 }
 
 func (s *session) bridgeDefinition(cmd *cobra.Command, name string) (lacewing.Bridge, error) {

@@ -1,30 +1,21 @@
 package features
 
 import (
-	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
+	"github.com/lacewing-mqtt/lacewing/plugins/bridge/bridgetest"
 )
 
 func TestNewBridgeTriesMQTT5(t *testing.T) {
 	t.Parallel()
 	b, far := start(t), nodetest.Start(t)
-	for _, c := range []struct {
-		name, want, version string
-		keys                []string
-	}{
-		{"new", "with MQTT 5", "mqttv5", []string{"address=" + far.Address()}},
-		{"stated", "created bridge stated", "mqttv4", []string{"address=" + far.Address(), "proto_ver=mqttv4"}},
-		{"down", "with MQTT 3.1.1, because", "", []string{"address=" + testkit.Address(t)}},
-	} {
-		succeedOn(t, b, c.want, append([]string{"bridges", "add", c.name}, c.keys...)...)
-		if got := ctlOutput(t, b, "bridges", "show", c.name); !strings.Contains(got, c.version) || strings.Contains(got, "proto_ver") != (c.version != "") {
-			t.Errorf("got the settings %q, want the version %q", got, c.version)
-		}
-	}
+	succeedOn(t, b, "created bridge new", "bridges", "add", "new", "address="+far.Address())
+	await(t, b, "mqttv5", "bridges", "list", "--json")
+	succeedOn(t, b, "created bridge down", "bridges", "add", "down", "address="+testkit.Address(t))
 	failOn(t, b, "was not deleted", "bridges", "delete", "down", "--end-session")
 	succeedOn(t, b, "session at the remote broker remains", "bridges", "delete", "down")
 }
@@ -87,4 +78,17 @@ func TestDeletingAnActionOfEMQXFromItsRules(t *testing.T) {
 	a.want(400, "DELETE /api/v5/actions/mqtt:a")
 	a.want(204, "DELETE /api/v5/actions/mqtt:a?also_delete_dep_actions=true")
 	a.want(200, "GET /api/v5/rules/r", `"actions":[]`)
+}
+
+func TestBridgeKeepsItsVersionAcrossARestart(t *testing.T) {
+	t.Parallel()
+	far := bridgetest.NewRemote(t)
+	b := start(t, bridge(far.Address, "proto_ver=auto")...)
+	far.Accept(packet.V5, packet.Connack{Code: packet.UnsupportedProtocolVersion})
+	far.Accept(packet.V311, packet.Connack{})
+	b.await(api.ConnectorRunning)
+	b.Restart()
+	if hello := far.Accept(packet.V311, packet.Connack{}); hello.Version != packet.V311 {
+		t.Errorf("got version %v", hello.Version)
+	}
 }

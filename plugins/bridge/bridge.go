@@ -33,7 +33,7 @@ type bridge struct {
 
 	session session // owned by the client while one exists
 	lastID  string  // the client ID of that session; owned likewise
-	filters rememberedFilters
+	note    note
 
 	runnable          atomic.Bool // this node has the bridge's settings, and the bridge has been started
 	adopted, declined atomic.Pointer[engine.Outbox]
@@ -54,11 +54,12 @@ type bridge struct {
 }
 
 func newBridge(env plugins.Env, name string) *bridge {
+	isNew := env.Engine.FindOutbox(outboxPrefix+name) == nil
 	b := &bridge{name: name, env: env, log: env.Logger.With("bridge", name), queue: outbox.Open(env, outboxPrefix+name)}
 	b.title, b.identity = "bridge "+name, name
 	b.keyName = func(key string) string { return "bridge." + name + "." + key }
 	b.plan.Store(&plan{})
-	b.filters.load(b.queue.Outbox)
+	b.note.load(b.queue.Outbox, isNew)
 	b.queue.KeepAdopted(b.keepAdopted)
 	return b
 }
@@ -166,7 +167,7 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	var l lease
 	if synced {
 		if p.started {
-			b.filters.complete(p.subscriptions)
+			b.note.complete(p.subscriptions)
 		}
 		l = b.updateLease(ctx, records, p)
 		defer b.confirmFlush(ctx, l, records) // after the outbox has been told to hold
@@ -228,6 +229,9 @@ func (b *bridge) declareDestination(p plan, synced bool) {
 	switch {
 	case p.abandoned:
 		b.queue.Abandon()
+		if b.note.version() == "" { // the next bridge of this name is a new one
+			b.note.setVersion(noVersion)
+		}
 	case b.settings != nil:
 		b.queue.SendTo(outbox.Destination{Digest: b.settings.Destination, Deletion: b.deletion})
 	case synced && p.Destination != "":
@@ -320,6 +324,9 @@ func (b *bridge) describe(cfg *config.Config) plugins.Connector {
 	}
 	d := b.queue.Describe(cfg)
 	d.Kind, d.Name, d.Address = plugins.KindBridge, b.name, address
+	if p.settings != nil {
+		d.Protocol = b.describeVersion(p.settings)
+	}
 	if o := b.adoptedOutbox(); o != nil {
 		i := o.Info()
 		d.Queue, d.QueueBytes = d.Queue+i.Len, d.QueueBytes+outbox.Size(o, i)

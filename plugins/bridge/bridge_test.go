@@ -105,10 +105,10 @@ func TestDefaultsSuitASlowLink(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s := readSettings(cfg, "old"); s.retry != 0 || s.limits.inflight != 20 {
+	if s := readSettings(cfg, "old").newAttempt(packet.V311, concessions{}); s.retry != 0 || s.limits.inflight != 20 {
 		t.Errorf("MQTT 3: resends after %v, with a window of %d", s.retry, s.limits.inflight)
 	}
-	if s := readSettings(cfg, "new"); s.limits.inflight != 256 || s.receiveMaximum != 20 {
+	if s := readSettings(cfg, "new").newAttempt(0, concessions{}); s.limits.inflight != 256 || s.receiveMaximum != 20 {
 		t.Errorf("MQTT 5: the windows are %d out and %d in", s.limits.inflight, s.receiveMaximum)
 	}
 }

@@ -45,7 +45,8 @@ type client struct {
 	// Owned by the client's goroutine.
 	outbox   *engine.Outbox // the bridge's own, or that of an adopted journal
 	mode     modeChoice
-	repeatAt time.Time // when the state is published again at the remote broker; zero once that has passed
+	conceded concessions // for the next attempt
+	repeatAt time.Time   // when the state is published again at the remote broker; zero once that has passed
 	triage   triage
 	cuts     map[string]subscriptionCuts
 	loops    loopDetector
@@ -182,12 +183,11 @@ func (c *client) run(ctx context.Context) {
 
 // connect runs one connection until it ends. A nil result asks for an immediate reconnect.
 func (c *client) connect(ctx context.Context) error {
-	s := c.settings
-	flagged := s.bridgeMode && !c.mode.omitsFlag
-	c.mode.omitsFlag = false
+	conceded := c.conceded
+	c.conceded = concessions{}
 	dialCtx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
-	conn, err := s.dial(dialCtx, c.env.Dialer)
+	conn, err := c.settings.dial(dialCtx, c.env.Dialer)
 	if err != nil {
 		return err
 	}
@@ -203,23 +203,24 @@ func (c *client) connect(ctx context.Context) error {
 	} else if o != c.outbox {
 		c.outbox, c.triage = o, triage{}
 	}
-	remote := newRemoteConn(conn, c.env.Engine, s, flagged)
+	s := c.settings.newAttempt(c.recordedVersion(c.settings), conceded)
+	remote := newRemoteConn(conn, c.env.Engine, s)
 	id := s.id(c.env.Store, c.identity)
 	if c.lastID != "" && c.lastID != id { // what the node knows is about another session
 		c.session = session{unreleased: true}
 	}
 	c.lastID = id
 	ack, err := s.handshake(remote, id, s.clean, s.will())
-	if flagged && mayObjectToFlag(err) {
-		c.mode.omitsFlag = true
+	if next, retry := s.concede(err); retry {
+		c.conceded = next
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	resumed := ack.SessionPresent || s.version == packet.V31 && !s.clean // MQTT 3.1 has no Session Present flag
-	renews := resumed && s.version != packet.V5 && c.subscribedWithFlag() != flagged
-	if c.doubtsFallback(flagged, renews) {
+	renews := resumed && s.version != packet.V5 && c.subscribedWithFlag() != s.flagged
+	if c.doubtsFallback(conceded.flag, renews) {
 		return remote.Send(new(packet.Disconnect))
 	}
 	if !resumed {
@@ -230,8 +231,8 @@ func (c *client) connect(ctx context.Context) error {
 	if !resumed || l.Inherited {
 		c.outbox.ForgetReleases()
 	}
-	r := newRelay(c, remote, ack, resumed)
-	r.flagged, r.renewing, r.inCluster = flagged, renews, !l.Since.IsZero()
+	r := newRelay(c, remote, s.limits, ack, resumed)
+	r.flagged, r.renewing, r.inCluster = s.flagged, renews, !l.Since.IsZero()
 	release := resumed && (l.Inherited || c.session.unreleased) && r.limits.qos == 2 && (len(c.plan.Load().Forwards) > 0 || c.unleased)
 	if release {
 		if err := releaseAll(remote); err != nil {
@@ -245,6 +246,7 @@ func (c *client) connect(ctx context.Context) error {
 			return err
 		}
 	}
+	c.recordVersion(s)
 	if release || !unwatch() { // releaseAll discards incoming messages; the next connection receives them again
 		return nil
 	}
@@ -252,12 +254,12 @@ func (c *client) connect(ctx context.Context) error {
 }
 
 // handshake sends CONNECT and reads the CONNACK. will may be nil.
-func (s *settings) handshake(conn *remoteConn, clientID string, clean bool, will *packet.Will) (*packet.Connack, error) {
+func (a attempt) handshake(conn *remoteConn, clientID string, clean bool, will *packet.Will) (*packet.Connack, error) {
 	hello := packet.Connect{
-		CleanStart: clean, KeepAlive: uint16(s.keepAlive / time.Second),
+		CleanStart: clean, KeepAlive: uint16(a.keepAlive / time.Second),
 		ClientID: clientID, Will: will,
-		Username: s.username, HasUsername: s.username != "" || s.password != "" && s.version != packet.V5,
-		Password: []byte(s.password.Reveal()), HasPassword: s.password != "", ReceiveMaximum: s.receiveMaximum,
+		Username: a.username, HasUsername: a.username != "" || a.password != "" && a.version != packet.V5,
+		Password: []byte(a.password.Reveal()), HasPassword: a.password != "", ReceiveMaximum: a.receiveMaximum,
 	}
 	if !clean {
 		hello.SessionExpiry = packet.SessionNeverExpires

@@ -19,7 +19,7 @@ type remoteConn struct {
 	monitor *monitoredConn
 }
 
-func newRemoteConn(conn net.Conn, e *engine.Engine, s *settings, bridgeMode bool) *remoteConn {
+func newRemoteConn(conn net.Conn, e *engine.Engine, s attempt) *remoteConn {
 	// The plugin is not told when mqtt.max_packet_size is raised at run time, but the default zone inherits that key.
 	configured := int(min(s.config.Bytes("mqtt.max_packet_size"), packet.MaxRemaining))
 	maxSize := func() int {
@@ -29,7 +29,7 @@ func newRemoteConn(conn net.Conn, e *engine.Engine, s *settings, bridgeMode bool
 	limitUnsent(conn)
 	monitored := &monitoredConn{Conn: conn}
 	c := mqttclient.New(monitored, mqttclient.Options{
-		Version: s.version, Timeout: responseTimeout, MaxSize: maxSize(), BufferSize: chunkSize, BridgeMode: bridgeMode,
+		Version: s.version, Timeout: responseTimeout, MaxSize: maxSize(), BufferSize: chunkSize, BridgeMode: s.flagged,
 	})
 	c.CurrentMaxSize = maxSize
 	return &remoteConn{c, monitored}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -59,6 +60,10 @@ func parseSettings(base *config.Config, bridge string, values map[string]string)
 	}
 	s := readSettings(cfg, bridge)
 	s.source = plugins.SourceAPI
+	if stated := stored["proto_ver"]; stated == "" || stated == autoVersion { // also among EMQ's defaults, and older nodes lack the value
+		s.protocol = autoVersion
+		delete(stored, "proto_ver")
+	}
 	_, _, err = s.endpoint()
 	return s, stored, err
 }
@@ -153,14 +158,23 @@ func (p *plugin) parseRequest(bridge string, values map[string]string) (*setting
 
 // PutBridge implements plugins.Bridging.
 func (p *plugin) PutBridge(ctx context.Context, bridge string, values map[string]string) error {
-	_, stored, err := p.parseRequest(bridge, values)
+	s, stored, err := p.parseRequest(bridge, values)
 	switch {
 	case err != nil:
 		return err
 	case bridge == "test":
 		return fmt.Errorf("%w: the name test is reserved", plugins.ErrBadConfig)
+	case s.hasNewSettings():
+		if err := p.env.Store.RequireLevel(ctx, featurelevel.ConnectorState); err != nil {
+			return err
+		}
 	}
 	return outbox.Write(ctx, p.env.Store, definitionPrefix+bridge, stored)
+}
+
+// hasNewSettings reports whether a node of release 0.12.0 would reject the definition.
+func (s *settings) hasNewSettings() bool {
+	return s.protocol == preferV5
 }
 
 // DeleteBridge implements plugins.Bridging.
@@ -180,14 +194,20 @@ func (p *plugin) TestBridge(ctx context.Context, bridge string, values map[strin
 	if err != nil {
 		return nil, err
 	}
-	return s.test(ctx, p.env, bridge)
+	var recorded packet.Version
+	for _, b := range *p.list.Load() {
+		if b.name == bridge {
+			recorded = b.recordedVersion(s)
+		}
+	}
+	return s.test(ctx, p.env, bridge, recorded)
 }
 
 // EndSession implements plugins.Bridging.
 func (p *plugin) EndSession(ctx context.Context, bridge string) error {
 	for _, b := range *p.list.Load() {
 		if s := b.plan.Load().settings; b.name == bridge && s != nil {
-			_, err := s.connectOnce(ctx, p.env, s.id(p.env.Store, bridge))
+			_, err := s.connectOnce(ctx, p.env, s.id(p.env.Store, bridge), b.recordedVersion(s))
 			return err
 		}
 	}
@@ -195,26 +215,26 @@ func (p *plugin) EndSession(ctx context.Context, bridge string) error {
 }
 
 // connectOnce connects to the remote broker with a clean start and disconnects, which leaves no session for the client ID.
-func (s *settings) connectOnce(ctx context.Context, env plugins.Env, clientID string) (*packet.Connack, error) {
+func (s *settings) connectOnce(ctx context.Context, env plugins.Env, clientID string, recorded packet.Version) (*packet.Connack, error) {
 	ctx, cancel := context.WithTimeout(ctx, testTimeout)
 	defer cancel()
-	connect := func(bridgeMode bool) (*packet.Connack, error) {
+	connect := func(a attempt) (ack *packet.Connack, next concessions, retry bool, err error) {
 		conn, err := s.dial(ctx, env.Dialer)
 		if err != nil {
-			return nil, err
+			return nil, next, false, err
 		}
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		remote := newRemoteConn(conn, env.Engine, s, bridgeMode)
-		ack, err := s.handshake(remote, clientID, true, nil)
-		if err == nil {
+		remote := newRemoteConn(conn, env.Engine, a)
+		if ack, err = a.handshake(remote, clientID, true, nil); err == nil {
 			_ = remote.Send(new(packet.Disconnect)) // the CONNACK was all that mattered
 		}
-		return ack, err
+		next, retry = a.concede(err)
+		return ack, next, retry, err
 	}
-	ack, err := connect(s.bridgeMode)
-	if s.bridgeMode && mayObjectToFlag(err) && ctx.Err() == nil {
-		ack, err = connect(false)
+	ack, next, retry, err := connect(s.newAttempt(recorded, concessions{}))
+	for retry && ctx.Err() == nil {
+		ack, next, retry, err = connect(s.newAttempt(recorded, next))
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -226,8 +246,8 @@ func (s *settings) connectOnce(ctx context.Context, env plugins.Env, clientID st
 }
 
 // test connects to the remote broker with a client ID of its own, and returns the limits that the broker announces.
-func (s *settings) test(ctx context.Context, env plugins.Env, identity string) (notes []string, err error) {
-	ack, err := s.connectOnce(ctx, env, s.id(env.Store, identity)+"-test")
+func (s *settings) test(ctx context.Context, env plugins.Env, identity string, recorded packet.Version) (notes []string, err error) {
+	ack, err := s.connectOnce(ctx, env, s.id(env.Store, identity)+"-test", recorded)
 	if err != nil {
 		return nil, err
 	}

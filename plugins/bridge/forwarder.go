@@ -39,7 +39,7 @@ func (o ForwarderOptions) Check(cfg *config.Config) error {
 func (o ForwarderOptions) Test(ctx context.Context, env plugins.Env) error {
 	s, err := o.settings(env.Config)
 	if err == nil {
-		_, err = s.test(ctx, env, o.identity(env))
+		_, err = s.test(ctx, env, o.identity(env), 0)
 	}
 	return err
 }

@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
@@ -15,19 +14,14 @@ import (
 
 // modeChoice is what a client remembers about the flag between two attempts.
 type modeChoice struct {
-	omitsFlag bool // the last attempt had the flag, and has failed
-	doubted   bool // a connection without the flag has been given up, to try the flag once more
-	logged    bool // the last connection had no flag
+	doubted bool // a connection without the flag has been given up, to try the flag once more
+	logged  bool // the last connection had no flag
 }
-
-// mayObjectToFlag reports whether the error of a handshake may be due to the bridge flag. Brokers that do not know the flag answer
-// with various codes, or just close the connection.
-func mayObjectToFlag(err error) bool { return err != nil && !errors.Is(err, packet.ServerUnavailable) }
 
 // doubtsFallback reports whether a connection that had to omit the flag is given up. If the remote session has subscriptions that were
 // made with the flag, one failure was more likely a fault of the network, and does not justify renewing them.
-func (c *client) doubtsFallback(flagged, renews bool) bool {
-	m, isFallback := &c.mode, c.settings.bridgeMode && !flagged
+func (c *client) doubtsFallback(isFallback, renews bool) bool {
+	m := &c.mode
 	if m.doubted = isFallback && renews && !m.doubted; m.doubted {
 		return true
 	}
@@ -48,7 +42,7 @@ func (b *bridge) subscribedWithFlag() bool {
 	if outbox.Read(b.env.Store).Get(leasePrefix+b.name, &l) {
 		return l.Flagged
 	}
-	return b.filters.isFlagged()
+	return b.note.isFlagged()
 }
 
 // recordMode records that all subscriptions have the mode of this connection.
@@ -56,16 +50,11 @@ func (r *relay) recordMode() {
 	if r.renewing = false; len(r.wanted) == 0 {
 		return
 	}
-	r.filters.setFlagged(r.flagged)
-	var l lease
-	seen := outbox.Read(r.env.Store)
-	if !seen.Get(leasePrefix+r.name, &l) || l.Node != r.env.Store.NodeID() || l.Flagged == r.flagged {
-		return
-	}
-	l.Flagged = r.flagged
-	if err := r.writeLease(context.Background(), seen, l); err != nil { // the next connection renews the subscriptions again
-		r.log.Debug("bridge lease write failed", "err", err)
-	}
+	r.note.setFlagged(r.flagged)
+	r.amendLease(func(l *lease) (changed bool) {
+		changed, l.Flagged = l.Flagged != r.flagged, r.flagged
+		return changed
+	})
 }
 
 // A remote broker echoes despite the flag if echoEvidence of the first echoSample messages that match a subscription come back.

@@ -83,7 +83,7 @@ func TestKeyWithoutAddressLeavesStoredBridge(t *testing.T) {
 	b := start(t, "bridge.far.bridge_mode=off")
 	bridges, err := b.Plugins.Bridging()
 	testkit.Must(t, err)
-	testkit.Must(t, bridges.PutBridge(t.Context(), "far", map[string]string{"address": far.Address, "forwards": "t", "subscription.1.topic": "t"}))
+	testkit.Must(t, bridges.PutBridge(t.Context(), "far", map[string]string{"address": far.Address, "proto_ver": "mqttv4", "forwards": "t", "subscription.1.topic": "t"}))
 	bridges.SyncBridges(t.Context())
 	if source := bridges.Bridges()[0].Source; source != plugins.SourceAPI {
 		t.Fatalf("the bridge has the source %q", source)

@@ -22,11 +22,11 @@ const repairInterval = time.Second
 func (s *settings) isNotification(name string) bool { return name == s.notificationTopic && name != "" }
 
 // will returns the will that reports the loss of a connection, or nil.
-func (s *settings) will() *packet.Will {
-	if s.notificationTopic == "" {
+func (a attempt) will() *packet.Will {
+	if a.notificationTopic == "" {
 		return nil
 	}
-	return &packet.Will{Topic: s.notificationTopic, Payload: []byte(stateDown), QoS: min(s.limits.qos, 1), Retain: s.limits.retain}
+	return &packet.Will{Topic: a.notificationTopic, Payload: []byte(stateDown), QoS: min(a.limits.qos, 1), Retain: a.limits.retain}
 }
 
 // staleWillTime is how long after a handover the remote broker may still publish the will of the previous node's connection.

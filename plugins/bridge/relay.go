@@ -54,10 +54,10 @@ type relay struct {
 	reads, writes                                 int64 // the progress of the connection at lastActivity
 }
 
-func newRelay(c *client, conn *remoteConn, ack *packet.Connack, resumed bool) *relay {
+func newRelay(c *client, conn *remoteConn, l limits, ack *packet.Connack, resumed bool) *relay {
 	now := time.Now()
 	r := &relay{
-		client: c, remote: conn, limits: c.settings.limits, keepAlive: c.settings.keepAlive, origin: identity(c.env.Store.View(), "origin"),
+		client: c, remote: conn, limits: l, keepAlive: c.settings.keepAlive, origin: identity(c.env.Store.View(), "origin"),
 		resumed: resumed, adopted: c.outbox != c.queue.Outbox, began: now, now: now, lastActivity: now, lastPing: now, lastWrite: now,
 	}
 	r.loops.enabled, r.loops.pausedAt = !c.unleased, time.Time{}

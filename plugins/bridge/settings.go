@@ -25,7 +25,11 @@ func keys() []config.Key {
 			Name: p + "start_type", Type: config.Enum, Enum: []string{"auto", "manual"}, Default: "auto",
 			Doc: "With manual, the bridge does not connect or queue messages until you run lacewing ctl bridges start.",
 		},
-		{Name: p + "proto_ver", Type: config.Enum, Enum: []string{"mqttv3", "mqttv4", "mqttv5"}, Default: "mqttv4", Doc: "Protocol version: mqttv3 is MQTT 3.1, mqttv4 is MQTT 3.1.1, and mqttv5 is MQTT 5.0."},
+		{
+			Name: p + "proto_ver", Type: config.Enum, Enum: []string{autoVersion, "mqttv3", "mqttv4", "mqttv5", preferV5}, Default: autoVersion,
+			Compat: map[config.Release]string{config.Release2: "mqttv4", config.Release3: "mqttv4", config.Release4: "mqttv4", config.Release5: "mqttv4"},
+			Doc:    "Protocol version: mqttv3 is MQTT 3.1, mqttv4 is MQTT 3.1.1, and mqttv5 is MQTT 5.0. With auto, a new bridge tries MQTT 5 and then MQTT 3.1.1, and keeps the version that the remote broker accepts first. With prefer_mqttv5, each connection tries MQTT 5, and uses MQTT 3.1.1 if the remote broker answers that it lacks that version.",
+		},
 		{
 			Name: p + "bridge_mode", Type: config.Flag, Default: "on",
 			Compat: map[config.Release]string{config.Release2: "off", config.Release3: "off", config.Release4: "off", config.Release5: "off"},
@@ -178,7 +182,8 @@ type settings struct {
 	address, clientID, username       string
 	notificationTopic                 string
 	password                          config.Secret
-	version                           packet.Version
+	protocol                          string // the value of proto_ver
+	hasDefaultWindow                  bool
 	auto, bridgeMode, clean           bool
 	keepAlive, reconnect, retry       time.Duration
 	ackTimeout                        time.Duration
@@ -207,8 +212,6 @@ const defaultInflight = 20
 // defaultInflightV5 bounds the Receive Maximum of an MQTT 5 broker, because unacknowledged messages stay in memory.
 const defaultInflightV5 = 256
 
-var versions = map[string]packet.Version{"mqttv3": packet.V31, "mqttv4": packet.V311, "mqttv5": packet.V5}
-
 func readSettings(cfg *config.Config, name string) *settings {
 	p := "bridge." + name + "."
 	expand := func(key string) string {
@@ -228,7 +231,7 @@ func readSettings(cfg *config.Config, name string) *settings {
 		subscriptions: map[string]int{}, config: cfg, key: "bridge." + name,
 
 		address: cfg.String(p + "address"), clientID: expand("client_id"), username: cfg.String(p + "username"),
-		password: cfg.Secret(p + "password"), version: versions[cfg.String(p+"proto_ver")],
+		password: cfg.Secret(p + "password"), protocol: cfg.String(p + "proto_ver"),
 		auto: cfg.String(p+"start_type") == "auto", clean: cfg.Bool(p + "clean_start"),
 		keepAlive: (cfg.Duration(p+"keepalive") + time.Second - 1).Truncate(time.Second),
 		reconnect: max(cfg.Duration(p+"reconnect_interval"), 10*time.Millisecond), retry: cfg.Duration(p + "retry_interval"),
@@ -243,11 +246,8 @@ func readSettings(cfg *config.Config, name string) *settings {
 			qos:      packet.QoS(cfg.Int(p + "max_qos")), retain: cfg.Bool(p + "retain_available"),
 		},
 	}
-	s.bridgeMode = cfg.Bool(p+"bridge_mode") && s.version != packet.V5
+	s.bridgeMode, s.hasDefaultWindow = cfg.Bool(p+"bridge_mode"), cfg.Int(p+"max_inflight") == 0
 	s.receiveMaximum = uint16(s.limits.inflight)
-	if s.version == packet.V5 && cfg.Int(p+"max_inflight") == 0 {
-		s.limits.inflight = defaultInflightV5
-	}
 	if rate := cfg.Int(p + "max_rate"); rate > 0 {
 		s.interval = time.Second / time.Duration(rate)
 	}

@@ -6,11 +6,8 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -139,7 +136,7 @@ func (r *relay) subscribe() {
 			if obstacle == nil && (known || r.resumed) {
 				remove = append(remove, f)
 			} else if !known && !r.resumed {
-				r.filters.forget(f)
+				r.note.forget(f)
 			}
 		case obstacle != nil:
 			refused = obstacle
@@ -204,7 +201,7 @@ func (r *relay) handleSuback(id uint16, codes []packet.ReasonCode) error {
 	for i, f := range r.requested {
 		delete(r.cuts, f)
 		if r.wanted[f] == unsubscribed {
-			r.filters.forget(f)
+			r.note.forget(f)
 		}
 		if codes[i].Failed() {
 			r.refusals = with(r.refusals, f, codes[i])
@@ -225,78 +222,4 @@ func matches(subscriptions map[string]int, name []byte) bool {
 		}
 	}
 	return false
-}
-
-// maxRememberedSize limits the size of the remembered filters, in bytes.
-const maxRememberedSize = 32 << 10
-
-// rememberedFilters are the filters that the bridge may have subscribed to. They are persisted with the outbox, so that a
-// filter that is removed from the configuration while the node is down is also removed at the remote broker.
-type rememberedFilters struct {
-	mu      sync.Mutex
-	outbox  *engine.Outbox
-	filters []string
-	size    int
-	flagged bool // see bridge.subscribedWithFlag; the note then begins with a separator
-}
-
-const filterSeparator = "\x00" // cannot occur in a filter
-
-func (x *rememberedFilters) load(o *engine.Outbox) {
-	x.outbox, x.size, x.flagged = o, len(o.Note()), strings.HasPrefix(o.Note(), filterSeparator)
-	x.filters = strings.FieldsFunc(o.Note(), func(c rune) bool { return c == 0 })
-}
-
-// save persists x. mu is held.
-func (x *rememberedFilters) save() {
-	note := strings.Join(x.filters, filterSeparator)
-	if x.flagged {
-		note = filterSeparator + note
-	}
-	x.outbox.SetNote(note)
-}
-
-func (x *rememberedFilters) isFlagged() bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.flagged
-}
-
-func (x *rememberedFilters) setFlagged(flagged bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.flagged != flagged {
-		x.flagged = flagged
-		x.save()
-	}
-}
-
-// complete remembers the wanted filters, and adds the other remembered ones to them as unsubscribed.
-func (x *rememberedFilters) complete(wanted map[string]int) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	before := len(x.filters)
-	for f, qos := range wanted {
-		if qos != unsubscribed && x.size+len(f) < maxRememberedSize && !slices.Contains(x.filters, f) {
-			x.filters, x.size = append(x.filters, f), x.size+len(f)+1
-		}
-	}
-	if len(x.filters) > before {
-		x.save()
-	}
-	for _, f := range x.filters {
-		if _, exists := wanted[f]; !exists {
-			wanted[f] = unsubscribed
-		}
-	}
-}
-
-// forget records that the remote broker does not have a subscription.
-func (x *rememberedFilters) forget(filter string) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if i := slices.Index(x.filters, filter); i >= 0 {
-		x.filters, x.size = slices.Delete(x.filters, i, i+1), x.size-len(filter)-1
-		x.save()
-	}
 }

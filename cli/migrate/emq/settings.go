@@ -231,6 +231,7 @@ func (r *reader) finishBridges() {
 			r.forceSetting(bridge+".start_type", "manual", changed("set to manual, because the old broker still runs the bridge", "set it to auto after shutting down the old broker"))
 		}
 		r.setDefault(bridge+".bridge_mode", "off")
+		r.setDefault(bridge+".proto_ver", "mqttv4")
 	}
 }
 

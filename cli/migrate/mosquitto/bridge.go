@@ -16,7 +16,7 @@ import (
 var (
 	notInKey  = lazyregexp.New(`[^a-z0-9_]`)
 	topicWord = lazyregexp.New(`"[^"]*"|\S+`)
-	protocols = map[string]string{"mqttv31": "mqttv3", "mqttv311": "mqttv4", "mqttv50": "mqttv5"}
+	protocols = map[string]string{"mqttv31": "mqttv3", "mqttv311": "mqttv4", "mqttv50": "prefer_mqttv5"}
 )
 
 func (r *reader) bridges() {
@@ -83,7 +83,7 @@ func (r *reader) bridge(b section) {
 	r.set("bridge_outgoing_retain", key+".retain_available", onOff(b, "bridge_outgoing_retain"))
 	r.set("bridge_max_packet_size", key+".max_packet_size", b.word("bridge_max_packet_size"))
 	version := b.word("bridge_protocol_version")
-	r.set("bridge_protocol_version", key+".proto_ver", cmp.Or(protocols[version], version))
+	r.set("bridge_protocol_version", key+".proto_ver", cmp.Or(protocols[version], version, "mqttv4"))
 	if pauses := strings.Fields(b.value("restart_timeout")); len(pauses) > 0 {
 		r.setApproximate("restart_timeout", key+".reconnect_interval", seconds(pauses[min(1, len(pauses)-1)]), "this is the maximum delay between attempts")
 	}

@@ -12,9 +12,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// Settings returns the settings of a bridge "far" that reconnects quickly. keys are given without "bridge.far.".
+// Settings returns the settings of a bridge "far" that reconnects quickly, and uses MQTT 3.1.1 unless keys say otherwise. keys
+// are given without "bridge.far.".
 func Settings(address string, keys ...string) (settings []string) {
-	for _, k := range append([]string{"address=" + address, "reconnect_interval=50ms", "keepalive=0", "retry_interval=0"}, keys...) {
+	for _, k := range append([]string{"address=" + address, "proto_ver=mqttv4", "reconnect_interval=50ms", "keepalive=0", "retry_interval=0"}, keys...) {
 		settings = append(settings, "bridge.far."+k)
 	}
 	return settings

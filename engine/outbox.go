@@ -41,6 +41,7 @@ type Outbox struct {
 
 	arrived  chan struct{}                // signals Read that a message was added; capacity 1
 	keep     atomic.Pointer[OutboxKeeper] // see KeepAdopted
+	declines atomic.Pointer[OutboxFilter] // see Decline
 	stays    atomic.Bool                  // PassOn has been told that the consumer is on this node
 	keepsAll atomic.Bool                  // see KeepAll
 }
@@ -291,6 +292,26 @@ func (o *Outbox) Collect(filters []string, retained bool) error {
 	}
 	e.feed(b, s)
 	return nil
+}
+
+// An OutboxFilter selects messages. It must be quick, and must not call the engine.
+type OutboxFilter func(topic string, qos packet.QoS) bool
+
+// Decline makes the outbox drop the messages that f selects, when they are published or arrive from another node. f has to count
+// them. With nil, the outbox takes all messages again.
+func (o *Outbox) Decline(f OutboxFilter) { o.declines.Store(&f) }
+
+func (o *Outbox) isDeclined(name string, qos packet.QoS) bool {
+	f := o.declines.Load()
+	return f != nil && *f != nil && (*f)(name, qos)
+}
+
+// Discard drops the queued messages in memory that f selects, and returns their number.
+func (o *Outbox) Discard(f OutboxFilter) (n int) {
+	b := o.s.e.borrowBatch()
+	defer b.release()
+	o.s.edit(b, func(q sessionEdit) { n = q.discard(func(sl *slot) bool { return f(sl.Msg.Topic, sl.QoS) }) })
+	return n
 }
 
 // Info describes the outbox.

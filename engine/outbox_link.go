@@ -118,7 +118,9 @@ func (c *Conn) handleOutbox(b *Batch, p *packet.Publish, m *Message, name string
 	k := &b.fanout
 	k.begin(b, m, false)
 	k.open, k.crossed = true, true
-	o.take(b, k, p.QoS)
+	if !o.isDeclined(m.Topic, p.QoS) {
+		o.take(b, k, p.QoS)
+	}
 	k.closePublication(b, c.qos2Packet(p))
 	k.end()
 	c.acknowledge(b, p, packet.Success, nil)

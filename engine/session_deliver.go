@@ -45,7 +45,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	}
 	qos := d.effectiveQoS(z, m)
 	if s.outbox != nil {
-		return s.outbox.take(b, k, qos)
+		return s.outbox.isDeclined(m.Topic, qos) || s.outbox.take(b, k, qos)
 	}
 	if qos == 0 && s.stream != nil {
 		if !s.recordsQoS0(b, k) {

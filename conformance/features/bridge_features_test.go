@@ -55,7 +55,7 @@ func TestManageBridges(t *testing.T) {
 	create := func(name string, settings api.BridgeSettings) error {
 		return apiclient.Do(calls.CreateBridge(ctx, api.NewBridge{Name: name, Settings: settings}))
 	}
-	settings := api.BridgeSettings{"address": far.Address, "username": "ann", "password": "hush", "forwards": "t", "keepalive": "0"}
+	settings := api.BridgeSettings{"address": far.Address, "username": "ann", "password": "hush", "forwards": "t", "keepalive": "0", "proto_ver": "mqttv4"}
 	fails(create("fixed", settings), "already exists")
 	fails(create("a.b", settings), "letters")
 	fails(create("new", api.BridgeSettings{"forwards": "t"}), "address")

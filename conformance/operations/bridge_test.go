@@ -133,3 +133,40 @@ func TestNodeThatMissedTheDeletionOfABridge(t *testing.T) {
 		}
 	})
 }
+
+func TestHandoverOfABridgeIsNoOutage(t *testing.T) {
+	simcluster.RunBubble(t, "drain", func(t *testing.T) {
+		cl := clustertest.Simulated.New(t, 4, "cluster.heartbeat=", "cluster.start_wait=10s")
+		members, remote, recorder := startWithRemoteBroker(t, cl)
+		cl.AwaitCopies(3, members...)
+		members[0].MustCtl("bridges", "add", "hub", "address="+remote.MQTT, "forwards=up/#", "drop_offline=all")
+		members[0].AwaitCtl("running", "bridges", "list")
+		hasRunBridge := func(n *clustertest.Node) bool { return n.HasLogged("this node now runs the bridge") }
+		holder := members[slices.IndexFunc(members, hasRunBridge)]
+		others := cl.Others(holder)[:2]
+		sensor := others[0].Connect("sensor")
+		holder.MustCall("POST", "/api/node/cluster/drain", nil)
+		for i := range 100 {
+			testkit.Must(t, sensor.Publish("up/a", 2, false, fmt.Sprint(i)))
+			time.Sleep(100 * time.Millisecond) // simulated
+		}
+		for i := range 100 {
+			if m, err := recorder.Message(); err != nil || m.Payload != fmt.Sprint(i) {
+				t.Fatalf("got %+v, %v; want message %d", m, err, i)
+			}
+		}
+		if !slices.ContainsFunc(others, hasRunBridge) {
+			t.Error("no other node has taken the bridge over")
+		}
+		if slices.ContainsFunc(others, func(n *clustertest.Node) bool { return n.HasLogged("chosen its protocol version") }) {
+			t.Error("the successor has not inherited the protocol version")
+		}
+
+		testkit.Must(t, cl.Stop(remote))
+		others[0].AwaitCtl("failing", "bridges", "list")
+		for _, n := range others {
+			testkit.Must(t, n.Connect("sensor-"+n.Host).Publish("up/a", 1, false, "dropped"))
+		}
+		others[0].AwaitCtl(`"dropped":2`, "bridges", "list", "--json")
+	})
+}

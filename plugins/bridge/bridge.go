@@ -28,11 +28,13 @@ type bridge struct {
 	env      plugins.Env
 	log      *slog.Logger
 	queue    *outbox.Queue
+	atStart  engine.OutboxInfo      // of the queue
 	plan     atomic.Pointer[plan]   // result of the last reconciliation
 	client   atomic.Pointer[client] // nil unless the bridge runs on this node
 
-	session session // owned by the client while one exists
-	lastID  string  // the client ID of that session; owned likewise
+	session session   // owned by the client while one exists
+	lastID  string    // the client ID of that session; owned likewise
+	offline *settings // those that decide what is dropped during the current outage, or nil; owned likewise
 	note    note
 
 	runnable          atomic.Bool // this node has the bridge's settings, and the bridge has been started
@@ -58,6 +60,7 @@ func newBridge(env plugins.Env, name string) *bridge {
 	b := &bridge{name: name, env: env, log: env.Logger.With("bridge", name), queue: outbox.Open(env, outboxPrefix+name)}
 	b.title, b.identity = "bridge "+name, name
 	b.keyName = func(key string) string { return "bridge." + name + "." + key }
+	b.atStart = b.queue.Info()
 	b.plan.Store(&plan{})
 	b.note.load(b.queue.Outbox, isNew)
 	b.queue.KeepAdopted(b.keepAdopted)
@@ -188,7 +191,7 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	b.declareDestination(p, synced)
 	before := b.plan.Swap(&p)
 	if p.known {
-		b.queue.Limit(p.MaxLen, p.MaxBytes)
+		b.limitQueue(p.queueSettings)
 	}
 	switch {
 	case !synced && b.restored:
@@ -200,6 +203,9 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 
 	if !here || !p.started || p.stopped {
 		b.disconnect()
+	}
+	if b.client.Load() == nil {
+		b.dropWithoutClient(synced && o.Stopped)
 	}
 	if b.queue.HasOldMessages() {
 		b.queue.Hold()

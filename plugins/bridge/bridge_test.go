@@ -123,3 +123,13 @@ func FuzzParseMapping(f *testing.F) {
 		}
 	})
 }
+
+func FuzzParseQoSLimit(f *testing.F) {
+	f.Add("a/#,1")
+	f.Add(",,3")
+	f.Fuzz(func(t *testing.T, text string) {
+		if l, err := parseQoSLimit(text); err == nil && (l.filter == "" || !l.qos.Valid()) {
+			t.Errorf("%q gives %+v", text, l)
+		}
+	})
+}

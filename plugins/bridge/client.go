@@ -156,6 +156,9 @@ func (c *client) run(ctx context.Context) {
 	for backoff := time.Duration(0); ctx.Err() == nil; {
 		began := time.Now()
 		c.delivered, c.interrupted = false, false
+		if !c.isUp() {
+			c.discardStale(c.settings)
+		}
 		err := c.connect(ctx)
 		if c.delivered {
 			backoff = 0
@@ -172,6 +175,7 @@ func (c *client) run(ctx context.Context) {
 		if c.state() == plugins.StateRunning && time.Since(began) > backoff+initialBackoff {
 			backoff = 0
 		}
+		c.noteFailure(err)
 		c.setStatus(false, err, nil)
 		backoff = min(max(2*backoff, initialBackoff), c.settings.reconnect)
 		if c.delivered && c.interrupted { // the remote broker works, and may have objected to the rate or to one message
@@ -218,6 +222,7 @@ func (c *client) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.endOutage()
 	resumed := ack.SessionPresent || s.version == packet.V31 && !s.clean // MQTT 3.1 has no Session Present flag
 	renews := resumed && s.version != packet.V5 && c.subscribedWithFlag() != s.flagged
 	if c.doubtsFallback(conceded.flag, renews) {

@@ -174,6 +174,11 @@ func (p *plugin) PutBridge(ctx context.Context, bridge string, values map[string
 
 // hasNewSettings reports whether a node of release 0.12.0 would reject the definition.
 func (s *settings) hasNewSettings() bool {
+	for key := range s.shown {
+		if key == "drop_offline" || key == "notification_local_only" || strings.HasPrefix(key, "forward_qos.") {
+			return true
+		}
+	}
 	return s.protocol == preferV5
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -26,14 +25,13 @@ func (r *relay) receive(p *packet.Publish) error {
 			return err
 		}
 	}
-	m := r.settings.inMappings.find(p.Topic)
-	name := m.mount + strings.TrimPrefix(string(p.Topic), m.strip)
+	name := r.settings.inMappings.rename(p.Topic)
 	r.checkEcho(p)
 	r.replays.remoteBacklog = r.replays.remoteBacklog || r.replays.until.IsZero()
 	switch {
 	case r.session.duplicates.isDuplicate(p), p.QoS == 2 && r.session.unpublished[p.PacketID]:
 	case r.isOwn(p), r.isReplay(name, p), r.session.echoes.consume(p):
-	case r.settings.isNotification(name), r.settings.isNotification(string(p.Topic)):
+	case r.settings.isNotification(name), r.settings.notifiesRemote && r.settings.isNotification(string(p.Topic)):
 	case !matches(r.plan.Load().subscriptions, p.Topic):
 		if !topic.IsSys(p.Topic) { // EMQX 4.4 sends its $SYS topics for a filter that begins with a wildcard
 			r.queue.Failed(fmt.Errorf("ignored a message on %.200q: the remote broker still has a subscription that was removed from the bridge", p.Topic))

@@ -49,12 +49,13 @@ func (r *relay) isOwn(p *packet.Publish) bool {
 // the bridge's own messages back to it.
 func (r *relay) remoteEchoes() bool { return r.remote.Version() != packet.V5 && !r.flagged }
 
-// expectEcho records that p will come back. A retransmission may not be echoed, and expecting an echo that never comes
+// expectEcho records that m will come back. A retransmission may not be echoed, and expecting an echo that never comes
 // would drop a real message. So a retransmission counts only after a restart, when the record of the first transmission
 // is lost.
-func (r *relay) expectEcho(p *packet.Publish) {
+func (r *relay) expectEcho(m outgoing) {
+	p := m.Publish
 	r.sampleEcho(p)
-	if !r.remoteEchoes() || !matches(r.session.subscribed, p.Topic) {
+	if !m.mayEcho || !r.remoteEchoes() || !matches(r.session.subscribed, p.Topic) {
 		return
 	}
 	e := &r.session.echoes

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
@@ -58,4 +59,62 @@ func (all mappings) find(name []byte) mapping {
 		}
 	}
 	return all[last]
+}
+
+// rename returns the topic that replaces name.
+func (all mappings) rename(name []byte) string {
+	m := all.find(name)
+	return m.mount + strings.TrimPrefix(string(name), m.strip)
+}
+
+// qosLimit is the highest QoS of the outgoing messages that match a filter.
+type qosLimit struct {
+	filter string
+	qos    packet.QoS
+}
+
+type qosLimits []qosLimit
+
+func parseQoSLimit(text string) (qosLimit, error) {
+	filter, number, _ := strings.CutLast(text, ",")
+	qos := slices.Index([]string{"0", "1", "2"}, strings.TrimSpace(number))
+	if qos < 0 {
+		return qosLimit{}, errors.New("must have the form FILTER,QOS, with a QoS of 0, 1 or 2")
+	}
+	l := qosLimit{plainFilter(strings.TrimSpace(filter)), packet.QoS(qos)}
+	return l, checkFilter(l.filter)
+}
+
+func checkQoSLimit(text string) error {
+	if text == "" {
+		return nil
+	}
+	_, err := parseQoSLimit(text)
+	return err
+}
+
+// readQoSLimits returns the limits whose keys begin with prefix.
+func readQoSLimits(cfg *config.Config, prefix string) (all qosLimits) {
+	for _, v := range cfg.Values() {
+		if strings.HasPrefix(v.Key, prefix) && v.Text != "" {
+			l, _ := parseQoSLimit(cfg.String(v.Key)) // checkQoSLimit has accepted it
+			all = append(all, l)
+		}
+	}
+	return all
+}
+
+// of returns the highest QoS for a local topic.
+func (all qosLimits) of(name string) packet.QoS {
+	var qos packet.QoS
+	found := false
+	for _, l := range all {
+		if topic.Match(l.filter, name) {
+			qos, found = max(qos, l.qos), true
+		}
+	}
+	if !found {
+		return 2
+	}
+	return qos
 }

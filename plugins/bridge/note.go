@@ -21,12 +21,14 @@ type note struct {
 	size     int
 	flagged  bool // see bridge.subscribedWithFlag; the text then begins with a separator
 	accepted versionRecord
+	emptied  bool // the outbox has no message from release 0.12.0
 }
 
 // The text of a note is a list of filters and of fields, which are not valid filters.
 const (
 	noteSeparator = "\x00" // cannot occur in a filter
 	versionField  = "#version="
+	emptiedField  = "#emptied"
 )
 
 // load reads the note of o. isNew says that the outbox has just been created, and so is not from release 0.12.0.
@@ -36,6 +38,8 @@ func (x *note) load(o *engine.Outbox, isNew bool) {
 		switch record, isVersion := strings.CutPrefix(entry, versionField); {
 		case isVersion:
 			x.accepted = versionRecord(record)
+		case entry == emptiedField:
+			x.emptied = true
 		case entry != "":
 			x.filters, x.size = append(x.filters, entry), x.size+len(entry)+1
 		}
@@ -51,11 +55,25 @@ func (x *note) save() {
 	if x.accepted != "" {
 		entries = append(entries, versionField+string(x.accepted))
 	}
+	if x.emptied {
+		entries = append(entries, emptiedField)
+	}
 	text := strings.Join(entries, noteSeparator)
 	if x.flagged {
 		text = noteSeparator + text
 	}
 	x.outbox.SetNote(text)
+}
+
+// hasOldBacklog reports whether the outbox may have messages that release 0.12.0 has queued. Those are sent whatever drop_offline says.
+func (x *note) hasOldBacklog() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if !x.emptied && x.outbox.Info().Len == 0 {
+		x.emptied = true
+		x.save()
+	}
+	return !x.emptied
 }
 
 func (x *note) version() versionRecord {

@@ -23,7 +23,7 @@ func (s *settings) isNotification(name string) bool { return name == s.notificat
 
 // will returns the will that reports the loss of a connection, or nil.
 func (a attempt) will() *packet.Will {
-	if a.notificationTopic == "" {
+	if !a.notifiesRemote {
 		return nil
 	}
 	return &packet.Will{Topic: a.notificationTopic, Payload: []byte(stateDown), QoS: min(a.limits.qos, 1), Retain: a.limits.retain}
@@ -34,7 +34,7 @@ func (s *settings) staleWillTime() time.Duration { return 2*s.keepAlive + 5*time
 
 // notifyRemote publishes a state at the remote broker.
 func (r *relay) notifyRemote(state string) {
-	if r.settings.notificationTopic == "" {
+	if !r.settings.notifiesRemote {
 		return
 	}
 	p := &packet.Publish{Topic: []byte(r.settings.notificationTopic), Payload: []byte(state), QoS: min(r.limits.qos, 1), Retain: r.limits.retain}

@@ -18,6 +18,7 @@ import (
 type outgoing struct {
 	*packet.Publish             // as sent, with the mountpoint and any QoS downgrade
 	queuedQoS        packet.QoS // the QoS in the outbox
+	mayEcho          bool       // the remote broker would send it back to the local topic that it comes from
 	order            uint64     // counts the messages sent on this connection
 	sentAt, resentAt time.Time
 }
@@ -77,6 +78,7 @@ func (r *relay) take(p *packet.Publish) error {
 			HasExpiry: queued.HasExpiry, Expiry: queued.Expiry,
 		}, err, r.settings.config)
 	}
+	m.mayEcho = r.remoteEchoes() && len(r.plan.Load().subscriptions) > 0 && r.settings.inMappings.rename(p.Topic) == string(queued.Topic)
 	r.loops.observe(&queued, r.now)
 	if s := r.triage.find(p.PacketID); s != nil && m.queuedQoS > 0 {
 		s.outgoing, s.present = m, true
@@ -93,6 +95,9 @@ func (r *relay) prepare(p *packet.Publish) error {
 		if err := s.rewrite(p); err != nil {
 			return err
 		}
+	}
+	if len(s.forwardQoS) > 0 {
+		p.QoS = min(p.QoS, s.forwardQoS.of(string(p.Topic)))
 	}
 	m := s.outMappings.find(p.Topic)
 	p.Topic = bytes.TrimPrefix(p.Topic, []byte(m.strip))
@@ -183,7 +188,7 @@ func (r *relay) sendWaitingQoS0() {
 }
 
 func (r *relay) transmit(m outgoing) {
-	r.expectEcho(m.Publish)
+	r.expectEcho(m)
 	r.send(m.Publish)
 	r.charge()
 	if m.QoS == 0 {
@@ -296,7 +301,7 @@ func (r *relay) retransmit() {
 	for _, m := range due {
 		m.Dup, m.resentAt = true, r.now
 		r.inflight[m.PacketID] = m
-		r.expectEcho(m.Publish)
+		r.expectEcho(m)
 		r.send(m.Publish)
 		r.charge()
 	}

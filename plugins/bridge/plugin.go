@@ -111,6 +111,7 @@ func (p *plugin) Stop(ctx context.Context) error {
 	active, switched := p.env.Store.View().PluginStates(p.env.Store.NodeID())[name]
 	for _, b := range p.bridges {
 		b.disconnect()
+		b.endOutage()
 		b.endNotifications()
 		if switched && !active {
 			b.updateLease(ctx, outbox.Read(p.env.Store), plan{})

@@ -71,6 +71,14 @@ func keys() []config.Key {
 		},
 		{Name: p + "forwards", Type: config.List, Check: checkFilters, Doc: "Topic filters for the messages to forward to the remote broker, from all nodes. The prefixes $share/GROUP/, $queue/ and $local/ are ignored."},
 		{
+			Name: p + "forward_qos.$N", Type: config.String, Check: checkQoSLimit,
+			Doc: "FILTER,QOS: the highest QoS of the outgoing messages whose local topic matches the filter. If several entries match, the highest applies. It does not add to forwards.",
+		},
+		{
+			Name: p + "drop_offline", Type: config.Enum, Enum: []string{dropNothing, dropQoS0, dropAll}, Default: dropNothing,
+			Doc: "Which outgoing messages are dropped and counted, instead of queued, while the bridge is stopped or cannot connect. qos0 drops those that would be sent with QoS 0. Messages that are queued or unacknowledged when the connection is lost are dropped too.",
+		},
+		{
 			Name: p + "mountpoint", Aliases: []string{p + "forward_mountpoint"}, Type: config.String, Check: checkPrefix,
 			Doc: "Prefix added to the topic of each outgoing message. ${node} is replaced by the name of the node that runs the bridge.",
 		},
@@ -93,6 +101,7 @@ func keys() []config.Key {
 			Name: p + notificationKey, Type: config.String, Check: checkTopic,
 			Doc: "Topic on which the bridge publishes its state at both brokers, as a retained 1 while it is connected and 0 otherwise. The remote broker gets the 0 as a will. No mountpoint is added.",
 		},
+		{Name: p + "notification_local_only", Type: config.Flag, Default: "off", Doc: "Publishes the state only on this broker. The remote broker gets neither the state nor a will."},
 		{Name: p + "max_qos", Type: config.Integer, Default: "2", Max: 2, Doc: "Highest QoS that the remote broker accepts. An MQTT 5 broker announces this limit itself."},
 		{Name: p + "retain_available", Type: config.Flag, Default: "on", Doc: "Whether the remote broker accepts retained messages. If off, the bridge clears the retain flag on outgoing messages. An MQTT 5 broker announces this itself."},
 		{Name: p + "max_packet_size", Type: config.Bytesize, Default: "0", Doc: "Largest packet that the remote broker accepts. Larger messages become dead letters. 0 means no limit. An MQTT 5 broker announces this limit itself."},
@@ -188,6 +197,9 @@ type settings struct {
 	keepAlive, reconnect, retry       time.Duration
 	ackTimeout                        time.Duration
 	interval                          time.Duration // between outgoing messages, or 0
+	dropOffline                       string
+	forwardQoS                        qosLimits
+	notifiesRemote                    bool
 	outMappings, inMappings           mappings
 	resendRetained, unflaggedRetained bool
 	limits                            limits
@@ -247,6 +259,8 @@ func readSettings(cfg *config.Config, name string) *settings {
 		},
 	}
 	s.bridgeMode, s.hasDefaultWindow = cfg.Bool(p+"bridge_mode"), cfg.Int(p+"max_inflight") == 0
+	s.dropOffline, s.forwardQoS = cfg.String(p+"drop_offline"), readQoSLimits(cfg, p+"forward_qos.")
+	s.notifiesRemote = s.notificationTopic != "" && !cfg.Bool(p+"notification_local_only")
 	s.receiveMaximum = uint16(s.limits.inflight)
 	if rate := cfg.Int(p + "max_rate"); rate > 0 {
 		s.interval = time.Second / time.Duration(rate)

@@ -95,24 +95,50 @@ func (r *reader) bridge(b section) {
 		r.bridgeVerification(b, label, key)
 	}
 	r.bridgeTopics(b, key)
+	r.bridgeQueue(b, key)
 	r.bridgeNotifications(b, label, key)
 }
 
+// bridgeQueue makes a bridge queue what its local session in mosquitto would. As for clients, only stated limits apply.
+func (r *reader) bridgeQueue(b section, key string) {
+	g := r.conf.global
+	switch {
+	case b.flag("local_cleansession", b.flag("cleansession", false)):
+		r.set("a clean local session", key+".drop_offline", "all")
+	case g.flag("queue_qos0_messages", false):
+	case g.flag("upgrade_outgoing_qos", false) && r.inv.Settings[key+".max_qos"] != "0":
+		r.changed(inventory.Settings, "upgrade_outgoing_qos", 1, "a bridge does not raise the QoS of a message, and queues QoS 0 messages too", "")
+	default:
+		r.set("unqueued QoS 0 messages", key+".drop_offline", "qos0")
+	}
+	if n, _ := strconv.Atoi(g.word("max_queued_messages")); n > 0 { // limits reports a value that is not a number
+		inflight, err := strconv.Atoi(g.word("max_inflight_messages"))
+		if err != nil {
+			inflight = 20
+		}
+		r.set("max_queued_messages", key+".queue.max_len", strconv.Itoa(n+max(inflight, 0)))
+	}
+	if n, _ := strconv.Atoi(g.word("max_queued_bytes")); n > 0 {
+		r.set("max_queued_bytes", key+".queue.max_total_size", strconv.Itoa(max(n, minQueueBytes)))
+	}
+}
+
+// minQueueBytes is the lowest value of a bridge's queue.max_total_size.
+const minQueueBytes = 1024
+
 // bridgeNotifications keeps the topic on which a bridge publishes its state.
 func (r *reader) bridgeNotifications(b section, label, key string) {
-	name, localOnly := b.value("notification_topic"), b.flag("notifications_local_only", false)
-	if name == "" && r.start != nil && !localOnly {
+	name, localOnly := b.value("notification_topic"), onOff(b, "notifications_local_only")
+	if name == "" && r.start != nil {
 		name = strings.Replace(bridgeState, "+", r.inv.Settings[key+".client_id"], 1)
 	}
 	switch {
 	case !b.flag("notifications", true):
 	case name == "":
 		r.changed(inventory.Settings, "state of "+label, 1, "it is not published under $SYS/broker/connection", "to publish it, set "+key+".notification_topic")
-	case localOnly:
-		r.left(inventory.Settings, "notification_topic", 1, "a bridge publishes its state at both brokers, or not at all",
-			"set "+key+".notification_topic if the remote broker may have it too")
 	default:
 		r.set("notification_topic", key+".notification_topic", name)
+		r.set("notifications_local_only", key+".notification_local_only", localOnly)
 	}
 }
 
@@ -138,10 +164,11 @@ func bridgeAddress(s string) string {
 // bridgeDirection holds the topic lines for one direction of a bridge.
 type bridgeDirection struct {
 	filters      []string
-	strip, mount string   // the change of prefix of the first line
-	differs      bool     // a later line needs another change
-	mappings     []string // of the lines that have a prefix, because mosquitto applies the first of those that matches
-	maxQoS       string   // the highest QoS of the topic lines
+	strip, mount string            // the change of prefix of the first line
+	differs      bool              // a later line needs another change
+	mappings     []string          // of the lines that have a prefix, because mosquitto applies the first of those that matches
+	maxQoS       string            // the highest QoS of the topic lines
+	qos          map[string]string // by filter; the last line decides
 }
 
 // add adds a mapping of from+pattern to to+pattern, and reports whether the bridge can express it.
@@ -151,6 +178,7 @@ func (l *bridgeDirection) add(pattern, from, to, qos string) bool {
 		return false
 	}
 	if len(l.filters) == 0 {
+		l.qos = map[string]string{}
 		l.strip, l.mount = from, to
 		if mount, ok := strings.CutSuffix(to, from); ok {
 			l.strip, l.mount = "", mount
@@ -161,6 +189,7 @@ func (l *bridgeDirection) add(pattern, from, to, qos string) bool {
 	if from+to != "" {
 		l.mappings = append(l.mappings, filter+","+from+","+to)
 	}
+	l.qos[filter] = qos
 	l.filters, l.maxQoS = append(l.filters, filter), max(l.maxQoS, qos)
 	return true
 }
@@ -209,7 +238,12 @@ func (r *reader) bridgeTopics(b section, key string) {
 	r.bridgePrefixes(key+".receive_", in)
 	if len(out.filters) > 0 {
 		r.set("retained messages at each connection", key+".resend_retained", "on")
-		// max_qos also limits the subscriptions, which must not lose their acknowledgements.
-		r.setApproximate("QoS of the topic lines", key+".max_qos", max(out.maxQoS, min(in.maxQoS, "1")), "one limit applies to all topics in both directions")
+		maxQoS := max(out.maxQoS, in.maxQoS) // it also limits the subscriptions
+		r.set("QoS of the topic lines", key+".max_qos", maxQoS)
+		if slices.ContainsFunc(out.filters, func(f string) bool { return out.qos[f] != maxQoS }) {
+			for i, filter := range out.filters {
+				r.set("topic", key+".forward_qos."+strconv.Itoa(i+1), filter+","+out.qos[filter])
+			}
+		}
 	}
 }

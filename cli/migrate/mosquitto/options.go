@@ -36,7 +36,7 @@ var families = []family{
 		certfile keyfile ciphers tls_version require_certificate use_identity_as_username use_subject_as_username crlfile
 		psk_hint proxy_protocol_v2_require_tls`},
 	{scope: scopeSecurity, names: "allow_anonymous password_file acl_file"},
-	{scope: scopeBridge, names: `address topic remote_clientid remote_username remote_password local_clientid cleansession
+	{scope: scopeBridge, names: `address topic remote_clientid remote_username remote_password local_clientid cleansession local_cleansession
 		keepalive_interval restart_timeout start_type try_private bridge_protocol_version bridge_outgoing_retain
 		bridge_max_packet_size bridge_cafile bridge_capath bridge_certfile bridge_keyfile bridge_ciphers bridge_tls_version
 		bridge_tls_use_os_certs bridge_insecure bridge_alpn notifications notifications_local_only notification_topic`},
@@ -63,7 +63,7 @@ var families = []family{
 	{scopeListener, "disable_client_cert_date_checks", "expired certificates are always rejected", "renew expired certificates before the migration"},
 	{scopeListener, "http_dir", "listeners do not serve static files", "serve the files with a web server"},
 	{scopeListener, "websockets_origin", "the WebSocket Origin header is not checked", "check it in a proxy"},
-	{scopeBridge, "local_username local_password local_cleansession", "a bridge does not log in to its own broker, and access rules do not apply to it", ""},
+	{scopeBridge, "local_username local_password", "a bridge does not log in to its own broker, and access rules do not apply to it", ""},
 	{scopeBridge, "bridge_identity bridge_psk bridge_require_ocsp", "bridges do not support pre-shared keys or OCSP",
 		"use a port of the remote broker that requires neither"},
 	{scopeBridge, `round_robin idle_timeout threshold bridge_attempt_unsubscribe bridge_bind_address bridge_ciphers_tls1.3

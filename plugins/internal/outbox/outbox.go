@@ -51,6 +51,8 @@ func MaxBytes(cfg *config.Config, prefix string) int64 {
 type Queue struct {
 	*engine.Outbox
 	Sent, Received, Late atomic.Int64
+	// Discarded counts the messages that the settings say to drop. They are reported as dropped, but raise no alarm.
+	Discarded atomic.Int64
 
 	old          oldMessages
 	dead         *engine.Outbox
@@ -187,7 +189,7 @@ func (q *Queue) ResetCounters() {
 	evicted := q.Info().Dropped
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, counter := range []*atomic.Int64{&q.Sent, &q.Received, &q.Late, &q.deadLettered} {
+	for _, counter := range []*atomic.Int64{&q.Sent, &q.Received, &q.Late, &q.Discarded, &q.deadLettered} {
 		counter.Store(0)
 	}
 	q.evicted, q.dropped, q.rejections = evicted, 0, rejections{}
@@ -201,7 +203,7 @@ func (q *Queue) Describe(cfg *config.Config) plugins.Connector {
 	bytes := Size(q.Outbox, i)
 	q.mu.Lock()
 	c := plugins.Connector{
-		Queue: i.Len, QueueBytes: bytes, Oldest: i.Oldest, Dropped: q.dropped + max(i.Dropped-q.evicted, 0),
+		Queue: i.Len, QueueBytes: bytes, Oldest: i.Oldest, Dropped: q.dropped + q.Discarded.Load() + max(i.Dropped-q.evicted, 0),
 		Sent: q.Sent.Load(), Received: q.Received.Load(), Late: q.Late.Load(), Out: q.out, In: q.in, ErrorAt: q.errAt,
 		DeadLetters: dead.Len, DeadLettered: q.deadLettered.Load(),
 	}

@@ -5557,6 +5557,7 @@ components:
         in: {type: number, format: double, description: Messages received per second.}
         error: {type: string, description: 'The most recent error, which may have been resolved since.'}
         error_at: {type: string, format: date-time}
+        proto_ver: {type: string, description: 'The protocol version that a bridge uses: `mqttv3`, `mqttv4` or `mqttv5`. Absent until a new bridge has chosen it.'}
         forwards: {type: array, items: {type: string}, description: Filters of the messages that a bridge forwards.}
         subscriptions: {type: array, items: {$ref: '#/components/schemas/BridgeSubscription'}}
 

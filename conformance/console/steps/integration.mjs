@@ -15,7 +15,6 @@ export default async function ({ page, dialog, step, go, button, link, field, ro
 		await button('Test connection').click()
 		await see('The connection succeeded.')
 		await button('Create').click()
-		await see('The bridge uses MQTT 5')
 		await row('Running').waitFor()
 		await until(page.getByText(/[1-9]\d* in total/), () => publish('up/1', 'x'))
 	})

@@ -26,16 +26,12 @@ const prefix = 'bridge.$name.'
 const main = ['address', 'proto_ver', 'username', 'password', 'client_id', 'forwards', 'mountpoint', 'subscriptions', 'receive_mountpoint']
 const examples: Values = { address: 'mqtts://broker.example.com', forwards: 'plant/#, alerts/#' }
 
-/** Makes the protocol version of a new bridge default to a test of MQTT 5. */
-const automatic = 'auto'
-const withAutomatic = (entry: Entry): Entry => (!bridge && entry.key === 'proto_ver' ? { ...entry, default: automatic, choices: [automatic, ...(entry.choices ?? [])], description: c.version_about } : entry)
-
 const node = computed(() => runningNodes()[0])
 const entries = poll(
 	async (signal): Promise<Entry[] | undefined> => {
 		if (!node.value) return undefined
 		const keys = (await fetchSettings(node.value, signal)).filter(({ key }) => key.startsWith(prefix) && !key.includes('$N'))
-		return [...keys.map((s) => withAutomatic({ ...entryOf(s), key: s.key.slice(prefix.length), required: s.key === prefix + 'address', example: examples[s.key.slice(prefix.length)] })), { key: 'subscriptions', type: 'list', default: '', example: 'commands/#', description: c.subscriptions_about }]
+		return [...keys.map((s) => ({ ...entryOf(s), key: s.key.slice(prefix.length), required: s.key === prefix + 'address', example: examples[s.key.slice(prefix.length)] })), { key: 'subscriptions', type: 'list', default: '', example: 'commands/#', description: c.subscriptions_about }]
 	},
 	600,
 	[node],
@@ -51,7 +47,6 @@ const markSaved = useDraftOf(() => [name.value, values.value])
 
 function settings(): Values {
 	const { subscriptions = '', ...all } = values.value
-	if (all.proto_ver === automatic) delete all.proto_ver
 	if (all.forwards && all.forwards !== stored.forwards) all.forwards = splitFilters(all.forwards).join(',')
 	if (subscriptions === topics.join('\n')) return withoutEmpty(all, stored)
 	const rest = Object.fromEntries(Object.entries(all).filter(([key]) => !key.startsWith('subscription.')))
@@ -62,29 +57,18 @@ function settings(): Values {
 	return withoutEmpty(rest, stored)
 }
 
-const testWith = (settings: Values) => unwrap(lacewing.POST('/bridges/test', { body: { name: bridge?.name, settings } }))
-
-/** Returns the settings of a new bridge, with MQTT 5 if no version is chosen and the remote broker accepts that one, and a text that says which it is. */
-async function chooseVersion(given: Values): Promise<[Values, string]> {
-	if (given.proto_ver) return [given, t.common.saved]
-	const trial = { ...given, proto_ver: 'mqttv5' }
-	const result = await testWith(trial).catch((fault: Error) => ({ ok: false, error: fault.message })) // invalid settings fail again when they are saved
-	return result.ok ? [trial, c.uses_mqtt5] : [given, c.uses_mqtt3(sentence(result.error ?? ''))]
-}
-
 const { busy, error, run } = useTask()
 defineExpose({ busy })
 const nameError = computed(() => (!bridge && /already exists|bridge name|^Invalid name/i.test(error.value)) || error.value === t.common.name_rule)
 const save = () =>
 	run(async () => {
 		if (!/^[\w-]+$/.test(name.value)) throw new Error(t.common.name_rule)
-		const [chosen, result] = bridge ? [settings(), t.common.saved] : await chooseVersion(settings())
-		if (bridge) base = await unwrap(lacewing.PUT('/bridges/{name}', { params: { path: { name: bridge.name }, header: ifMatch(base) }, body: { settings: chosen } }))
-		else base = await unwrap(lacewing.POST('/bridges', { body: { name: name.value, settings: chosen } }))
+		if (bridge) base = await unwrap(lacewing.PUT('/bridges/{name}', { params: { path: { name: bridge.name }, header: ifMatch(base) }, body: { settings: settings() } }))
+		else base = await unwrap(lacewing.POST('/bridges', { body: { name: name.value, settings: settings() } }))
 		markSaved()
 		emit('saved', base)
 		if (route.value.view === 'bridge') proceed(to('bridge', name.value)) // the user may have gone elsewhere meanwhile
-		return result
+		return t.common.saved
 	})
 
 const tested = shallowRef<Schemas['BridgeTestResult']>()
@@ -92,7 +76,7 @@ watch(values, () => (tested.value = undefined))
 const test = () =>
 	run(async () => {
 		tested.value = undefined
-		tested.value = await testWith(bridge ? settings() : (await chooseVersion(settings()))[0])
+		tested.value = await unwrap(lacewing.POST('/bridges/test', { body: { name: bridge?.name, settings: settings() } }))
 	})
 </script>
 

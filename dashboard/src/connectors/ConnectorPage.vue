@@ -73,7 +73,7 @@ const columns: Column<OnNode>[] = [
 			{{ sentence(plain(one.error)) }}
 			<template v-if="can('admin') && blocked" #actions><button type="button" @click="confirm('skip')">{{ c.skip }}</button></template>
 		</Notice>
-		<slot name="notices" :leftover="!active && !!one?.queue" />
+		<slot name="notices" :leftover="!active && !!one?.queue" :nodes="one?.nodes ?? []" />
 		<Segments v-model="tab" :label="name" :choices="tabs" tabs />
 		<slot v-if="tab === 'settings'" :active="active" />
 		<Card v-else-if="!one" flush><Empty icon="exchange" :text="data ? c.not_running : t.common.loading" /></Card>

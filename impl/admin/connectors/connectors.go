@@ -98,7 +98,7 @@ func (s *Service) connector(c plugins.Connector) api.Connector {
 		Node: s.cluster.NodeName(), Kind: api.ConnectorKind(c.Kind), Name: c.Name, State: api.ConnectorState(c.State), Address: conv.NonZero(c.Address),
 		Queue: c.Queue, QueueBytes: c.QueueBytes, Oldest: conv.NonZero(c.Oldest.UTC()),
 		Sent: c.Sent, Ignored: conv.NonZero(c.Ignored), Received: c.Received, Dropped: c.Dropped, DeadLetters: &c.DeadLetters, Blocked: conv.NonZero(c.Blocked),
-		Late: c.Late, Out: c.Out, In: c.In,
+		ProtoVer: conv.NonZero(c.Protocol), Late: c.Late, Out: c.Out, In: c.In,
 		Error: conv.NonZero(c.Error), ErrorAt: conv.NonZero(c.ErrorAt.UTC()),
 		Forwards: append([]string{}, c.Forwards...), Subscriptions: []api.BridgeSubscription{},
 	}

@@ -404,12 +404,16 @@ func runMistakeModel(t *testing.T, seed int) {
 // TestCorrectedMistakesFollowTheAccessModel runs the timed model. LACEWING_TEST_SEEDS sets the number of runs.
 func TestCorrectedMistakesFollowTheAccessModel(t *testing.T) {
 	seeds, _ := strconv.Atoi(os.Getenv("LACEWING_TEST_SEEDS"))
-	for seed := range cmp.Or(seeds, 30) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+	run := func(name string, seed int) {
+		t.Run(name, func(t *testing.T) {
 			if seed%3 == 0 {
 				forcePaging(t, 8<<10)
 			}
 			testkit.Bubble(t, func(t *testing.T) { runMistakeModel(t, seed) })
 		})
 	}
+	for seed := range cmp.Or(seeds, 30) {
+		run(fmt.Sprint("seed ", seed), seed)
+	}
+	run("a check that causes a refresh", 84)
 }

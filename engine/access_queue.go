@@ -153,11 +153,13 @@ func (q *accessQueue) run(l *accessLine, lane accessLane, j *accessJob) {
 		q.finish(j, left)
 	}
 	switch {
+	// The next turn begins by judging too. Only an urgent event may put it off, because the judging itself can cause a refresh, which
+	// would then never reach the source.
+	case next != nil && again != laneUrgent:
+		j.lane, next.concurrent = min(j.lane, again), concurrent
+		q.enter(next, j, j.laneForQueries())
 	case again != noLane:
 		q.schedule(j.s, again)
-	case next != nil:
-		next.concurrent = concurrent
-		q.enter(next, j, j.laneForQueries())
 	}
 	q.fill(j.s.e, l)
 	if isOutage {

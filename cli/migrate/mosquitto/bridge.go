@@ -217,6 +217,9 @@ func (r *reader) bridgeTopics(b section, key string) {
 			words[i] = strings.Trim(word, `"`)
 		}
 		pattern, direction, qos, local, remote := words[0], strings.ToLower(words[1]), words[2], words[3], words[4]
+		if qos = qos[:len(qos)-len(strings.TrimLeft(qos, "0123456789"))]; qos == "" { // mosquitto reads only the leading digits
+			qos = "0"
+		}
 		directions := []string{direction}
 		if direction == "both" {
 			directions = []string{"in", "out"}

@@ -26,3 +26,6 @@ const (
 
 // BlockedTime is the level from which a stored or moved session says when its denied messages began to block allowed ones.
 const BlockedTime = 19
+
+// ConnectorState is the level from which a cluster records the deletions of connectors, and more of a bridge's state in its lease.
+const ConnectorState = 19

@@ -94,9 +94,7 @@ func (a Access) findRenamingListeners() []config.Listener {
 }
 
 // checkMosquittoSubjects names variables, because a mosquitto.conf cannot have keys.
-// It also asks the other questions about the listeners of that file.
-func checkMosquittoSubjects(a Access) error {
-	err := errors.Join(checkReassignedOptions(a), checkNarrowedListeners(a))
+func checkMosquittoSubjects(a Access) (err error) {
 	for _, l := range a.findRenamingListeners() {
 		sessions := "and keep their sessions if you also set " + variableOf("zone."+l.Zone+".session_user_mismatch") + "=recheck until each has connected"
 		if a.Config.Bool("zone." + l.Zone + ".use_username_as_clientid") {

@@ -45,6 +45,8 @@ var steps = []struct {
 	{name: "ask about clients without rows", check: checkClientsWithoutRows},
 	{name: "ask for subjects in their present spelling", check: ifBefore013(checkEarlierSubjects)},
 	{name: "ask about the subjects of a mosquitto.conf", check: ifBefore013(checkMosquittoSubjects)},
+	{name: "ask about the options of a mosquitto.conf", check: ifBefore013(checkReassignedOptions)},
+	{name: "ask about the listeners of a mosquitto.conf", check: ifBefore013(checkNarrowedListeners)},
 	{name: "ask about the answers of an HTTP service", check: ifBefore013(checkHTTPAnswers)},
 	{name: "ask about void demands for certificates", check: ifBefore013(checkClientCerts)},
 	{name: "ask about default queries for rules", check: ifBefore013(checkDefaultRulesQueries)},
@@ -61,6 +63,7 @@ var steps = []struct {
 	{name: "advise on login servers", advise: ifDefaultsWereOpen(adviseOnLoginServers)},
 	{name: "advise on clients without rows", advise: adviseOnClientsWithoutRows},
 	{name: "advise on subjects in the earlier spelling", advise: ifBefore013(adviseOnEarlierSubjects)},
+	{name: "advise on the queues of bridges", advise: ifBefore013(adviseOnBridgeQueues)},
 }
 
 // SettingsFile, in the data directory, has the settings that the steps have stored. They apply unless the operator sets their keys.

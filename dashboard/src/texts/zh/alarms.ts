@@ -1,6 +1,7 @@
 // The Chinese summaries of the alarms, by ID. TestAlarmsHaveChineseTexts checks that none is missing.
 
 export default {
+	access_checks_behind: '订阅的权限检查已经落后，因此被撤销的权限会延迟结束。请加快后端，或增大插件的连接池。',
 	access_rules_differ: '各节点的访问规则不同，同一客户端在不同节点上的权限可能不同。',
 	access_rules_invalid: '节点无法解析集群的访问规则，因此拒绝所有主题。',
 	acl_file_missing: '节点缺少所需的 ACL 文件，因此拒绝客户端连接。',
@@ -11,6 +12,7 @@ export default {
 	audit_log: '审计记录尚未复制、无法写入磁盘或已被丢弃，审计日志可能不完整。',
 	auth_plugins_differ: '各节点运行的认证插件不同，同一客户端可能只能登录部分节点。',
 	auth_settings_differ: '各节点的访问控制设置不同，部分节点可能允许其他节点拒绝的客户端。',
+	backlog_denied: '最近一小时内，有排队消息因访问规则拒绝而被丢弃。',
 	backup_failed: '通过此节点进行的上一次完整备份失败，最近的数据没有备份。',
 	bridge_loop: '桥接在多个服务器之间形成了环路，消息会被反复转发。',
 	catch_up_stalled: '节点缺少其他节点的订阅或保留消息，且同步没有进展，因此拒绝客户端连接。',
@@ -101,6 +103,7 @@ export default {
 	too_many_processes: '连接已使用文件描述符上限的 80%。达到上限后，新的连接会被拒绝。',
 	unapplied_settings: '节点取代了 EMQX 5 或 6，并忽略了 EMQ 2 或 3 的访问限制。',
 	under_replicated: '部分会话的副本不足：再丢失一个节点可能导致这些会话不可用或丢失。',
+	unportable_topic: '最近一小时内，节点接受了含有控制字符或非字符的主题。使用 libmosquitto 的订阅者收到它时会出错。',
 	username_unverified: '有客户端被拒绝访问，因为其登录没有验证它所声明的用户名。请让登录验证用户名，或按客户端 ID 授权。',
 	users_unconfined: '规则列表只限制了部分用户，其他用户仍可使用所有主题。请将 mqtt.acl_nomatch 设为 deny，或为这些用户添加列表。',
 	validation_failures: '最近一分钟内，有消息内容不符合其模式。',

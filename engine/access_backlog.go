@@ -85,8 +85,8 @@ func (s *Session) storedBlockedAt() int64 {
 }
 
 // setBlockedAt begins the wait at the given instant, or ends it for 0.
-func (r recordEdit) setBlockedAt(at int64) {
-	if s := r.session; at != s.blockedAt() {
+func (s *Session) setBlockedAt(r recordEdit, at int64) {
+	if at != s.blockedAt() {
 		s.ensureAccess().blockedAt.Store(at)
 		r.save()
 	}
@@ -97,7 +97,7 @@ func (r recordEdit) setBlockedAt(at int64) {
 func (s *Session) restartWait(b *Batch) {
 	s.changeStall(s.stall(), notStalled)
 	if s.blockedAt() != 0 {
-		s.update(b, func(r recordEdit) { r.setBlockedAt(0) })
+		s.update(b, func(r recordEdit) { s.setBlockedAt(r, 0) })
 	}
 }
 
@@ -195,7 +195,7 @@ func (p *plan) reviewBacklog(b *Batch) {
 		state := s.stall()
 		switch {
 		case isConfirmed && x.kept > 0 && blocks:
-			dropped, state = r.dropKept(permissions, waitedCause), notStalled
+			dropped, state = s.dropKept(r.sessionEdit, permissions, waitedCause), notStalled
 			x = backlogSurvey{isComplete: r.status().moving == nil}
 		case x.isStalled && blocks:
 			state, at = stallBlocking, cmp.Or(at, b.now)
@@ -210,7 +210,7 @@ func (p *plan) reviewBacklog(b *Batch) {
 			at = 0
 		}
 		s.changeStall(s.stall(), state)
-		r.setBlockedAt(at)
+		s.setBlockedAt(r, at)
 		if at != 0 {
 			p.dueAt = at + int64(BacklogWait)
 		}
@@ -287,8 +287,7 @@ const (
 )
 
 // yieldBacklog drops the kept messages, because a limit would otherwise cost an allowed one. It reports whether that has made room.
-func (q sessionEdit) yieldBacklog() bool {
-	s := q.session
+func (s *Session) yieldBacklog(q sessionEdit) bool {
 	p := s.permissions.Load()
 	if p.Listing() == nil || !s.mayKeepMessages() {
 		return false
@@ -296,7 +295,7 @@ func (q sessionEdit) yieldBacklog() bool {
 	if s.ensureAccess().yieldedTo.Swap(p) == p { // no message has become a kept one since then
 		return false
 	}
-	dropped := q.dropKept(p, limitCause)
+	dropped := s.dropKept(q, p, limitCause)
 	if dropped > 0 && s.conn.Load() != nil {
 		s.scheduleCheck(laneUrgent) // it continues the deliveries, which the caller may be in the middle of
 	}
@@ -304,8 +303,8 @@ func (q sessionEdit) yieldBacklog() bool {
 }
 
 // dropKept drops the messages that p keeps, and returns the number of those in memory. The others go when their pages are loaded.
-func (q sessionEdit) dropKept(p *permission.Permissions, cause string) int {
-	report := droppedBacklog{s: q.session, permissions: p, cause: cause}
+func (s *Session) dropKept(q sessionEdit, p *permission.Permissions, cause string) int {
+	report := droppedBacklog{s: s, permissions: p, cause: cause}
 	q.screenPages(&screen{filters: p.Coverage()})
 	report.messages = q.removeDenied(func(sl *slot) bool {
 		isKept := p.Keeps(sl.Msg.Topic)

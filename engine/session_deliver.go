@@ -222,7 +222,7 @@ func (s *Session) queueOrDrop(b *Batch, k *fanout, sl *slot, z *Zone, heldBack b
 		b.dropped(s, sl.Msg, DropOffline)
 		return dropped
 	}
-	if b.e.memoryPressure() != MemoryNormal && s.lacksMemoryFor(k.m, sl) && !editOf(b, s).yieldBacklog() {
+	if b.e.memoryPressure() != MemoryNormal && s.lacksMemoryFor(k.m, sl) && !s.yieldBacklog(editOf(b, s)) {
 		// A message that was published with QoS 0 has not passed lacksRoom, even if the zone upgrades its delivery.
 		if sl.QoS == 0 || k.m.QoS == 0 {
 			b.dropped(s, sl.Msg, DropMemory)

@@ -118,7 +118,7 @@ func (s *Session) makeSpace(b *Batch, q *queue.Queue, priority int, sl *slot, z 
 		// The lower limits for QoS 0 would apply without a denial too, so they only begin the wait.
 		s.noteBehindStall(sl.Msg.Topic)
 		if q.Full(s.limit(z), sl.Msg.Size()) {
-			editOf(b, s).yieldBacklog()
+			s.yieldBacklog(editOf(b, s))
 		}
 	}
 	keepsAll := s.keepsAll(z)

@@ -178,7 +178,7 @@ func (s *Session) dropOldest(bytes int64, forQuota bool) (freed int64) {
 	defer s.mu.Unlock()
 	keepsAll, unwanted := s.keepsAll(s.policy()), map[*page]bool{}
 	acknowledged := 0
-	if before := (sessionView{s}).queueFootprint(); editOf(b, s).yieldBacklog() {
+	if before := (sessionView{s}).queueFootprint(); s.yieldBacklog(editOf(b, s)) {
 		after := sessionView{s}.queueFootprint()
 		freed = before.Charged().Size - after.Charged().Size
 	}
@@ -326,7 +326,7 @@ func (s *Session) refusalAfterYield(b *Batch, size int) (refusal, limit) {
 		return r, l
 	}
 	s.mu.Lock()
-	hasYielded := editOf(b, s).yieldBacklog()
+	hasYielded := s.yieldBacklog(editOf(b, s))
 	if hasYielded {
 		s.bound.Store(nil) // the next pass binds it again if it is still above its share
 	}

@@ -596,7 +596,7 @@ delete_dead_letters:
   response: {count: 1}
 test_bridge:
   request: {name: hub, settings: {address: 'hub.example:1883', clean_start: 'true', forwards: meters/#}}
-  response: {notes: [], ok: true}
+  response: {notes: [The largest packet has 1048576 bytes.], ok: true}
 create_bridge:
   after: [delete_bridge]
   request: {name: hub, settings: {address: 'hub.example:1883', start_type: manual, forwards: meters/#}}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -54,6 +55,17 @@ func TestBridgeQueueHasTheStatedLimit(t *testing.T) {
 		t.Errorf("mosquitto has forwarded %d messages", n)
 	}
 	equal(t, "the forwarded messages", len(forwardedAfterOutage(t, (*site).runNode, global, bridge, messages)), 35)
+}
+
+func TestUpgradeNamesBridgesThatNowDrop(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.write(files{"mosquitto.conf": "allow_anonymous true;connection hub;address " + testkit.Address(t) + ";cleansession true;topic # out 1"})
+	s.runNode()
+	testkit.Must(t, s.Stop())
+	testkit.WriteFile(t, filepath.Join(s.dir, "data", "format"), []byte("4\n"))
+	s.launch(testkit.Lacewing(t), "start")
+	testkit.Must(t, second(s.Match(&s.Output, "(bridge hub now follows .* drops all messages .*LACEWING_BRIDGE__HUB__DROP_OFFLINE=off)")))
 }
 
 // forwardedAfterOutage publishes messages while a bridge is cut off. It returns the topics that arrive afterward, with their QoS.

@@ -71,15 +71,20 @@ func (x *offlineScene) wantAtReturn(want string, login func(*packet.Connect)) {
 	}
 }
 
-// awaitMarker waits until c has got the message "marker". Time passes only while denied messages block it.
 func (m *testCluster) awaitMarker(c *movingClient, node int) {
 	m.t.Helper()
-	m.until("the marker", func() bool {
+	m.awaitBehindDenied(c, node, "marker")
+}
+
+// awaitBehindDenied waits until c has got a message. Time passes only while denied messages block it.
+func (m *testCluster) awaitBehindDenied(c *movingClient, node int, message string) {
+	m.t.Helper()
+	m.until(message, func() bool {
 		if m.awaitRefreshes(); engine.IsBlocked(m.nodes[node].e, c.id) {
 			m.pass(time.Second)
 		}
 		c.work()
-		return slices.Contains(c.got, "marker")
+		return slices.Contains(c.got, message)
 	})
 }
 

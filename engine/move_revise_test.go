@@ -76,7 +76,7 @@ func TestMovedSessionIsRevised(t *testing.T) {
 		}
 	}
 	m.nodes[2].send("ann/5", "news/3")
-	m.until("the news", func() bool { ann.work(); return slices.Contains(ann.got, "news/3") })
+	m.awaitBehindDenied(ann, 1, "news/3")
 	if want := []string{"news/1", "news/2", "news/3"}; !ann.present || !slices.Equal(ann.got, want) {
 		t.Errorf("session present %t with %q, want %q", ann.present, ann.got, want)
 	}

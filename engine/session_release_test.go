@@ -70,6 +70,10 @@ func TestDroppedDeliveryIsReleased(t *testing.T) {
 					for !s.enter(home, changes...) {
 						m.pass(time.Second)
 					}
+					if name == "denied" { // those messages go only once they have blocked an allowed one
+						s.subscribe("news/1", 1)
+						m.nodes[home].send("news/1")
+					}
 					m.until("end of the queue", func() bool {
 						s.work()
 						m.pass(100 * time.Millisecond)

@@ -116,6 +116,12 @@ func text(v any) string {
 			return "-"
 		}
 		return v
+	case map[string]any:
+		var fields []string
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			fields = append(fields, name+"="+text(v[name]))
+		}
+		return strings.Join(fields, " ")
 	}
 	return fmt.Sprint(v)
 }

@@ -21,6 +21,9 @@ import (
 // errMalformed marks a response of the service that cannot be interpreted.
 var errMalformed = errors.New("malformed response")
 
+// errUnclear is the errMalformed of a response that may well be the service's way of saying no.
+var errUnclear = fmt.Errorf("%w", errMalformed)
+
 // interpret returns the decision that a response stands for. A response that is neither a clear
 // yes nor a clear no is an error.
 func (r *request) interpret(a response) (engine.Decision, error) {
@@ -75,8 +78,12 @@ func (r *request) decide(a response, b body) (engine.Decision, error) {
 		return engine.Decision{}, fmt.Errorf("%w: a redirect led to an HTML page, such as a sign-in page", errMalformed)
 	case !r.jsonAnswer:
 		if doubt := r.findDoubt(a, b); doubt != "" {
-			return engine.Decision{}, fmt.Errorf("%w: %s, which is neither a clear yes nor a clear no; "+
-				"correct the service or its URL, or if every such response means yes, set %s.answer = status", errMalformed, doubt, r.key)
+			kind := errUnclear
+			if doubt == htmlDoubt { // it more likely comes from a proxy
+				kind = errMalformed
+			}
+			return engine.Decision{}, fmt.Errorf("%w: %s, which is neither a clear yes nor a clear no; check the URL, and let the service refuse "+
+				"with status 403 or the word deny. Only if every such response means yes, set %s.answer = status", kind, doubt, r.key)
 		}
 		switch { // a restriction is never dropped
 		case r.kind != loginRequest:

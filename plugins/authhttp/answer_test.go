@@ -229,6 +229,20 @@ func TestOnlyAClearYesGrantsByDefault(t *testing.T) {
 	}
 }
 
+func TestUnclearResponseSuspendsASubscription(t *testing.T) {
+	s := newScript(t)
+	b := plugintest.Start(t, Descriptor(), s.settings()...)
+	b.Connect(plugintest.User("c", "ann", "secret")).Subscribe("a")
+	for _, body := range []string{`{"result":"denied"}`, "ok", `{"code":401}`, "ok"} {
+		s.set("/acl", reply(200, body))
+		testkit.Must(t, b.Engine.CleanACL("c", "a"))
+		testkit.Eventually(t, "the subscription follows "+body, func() bool {
+			b.Pass(100 * time.Millisecond)
+			return b.Engine.SubscriptionsOf("c")[0].Suspended == (body != "ok")
+		})
+	}
+}
+
 func TestAnswerKeyOfOneRequest(t *testing.T) {
 	s := newScript(t)
 	b := plugintest.Start(t, Descriptor(), s.settings("auth.http.auth_req.answer=json", "auth.http.acl_req.answer=status")...)

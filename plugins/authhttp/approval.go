@@ -14,6 +14,8 @@ import (
 // loginFields are the documented fields of a response.
 var loginFields = []string{"result", "is_superuser", "acl", "expire_at", "client_attrs", "mountpoint", "tenant"}
 
+const htmlDoubt = "the body is an HTML page"
+
 func isYes(word string) bool { return word == "ok" || word == "true" || word == "allow" }
 
 // findDoubt describes a response with status 200 that is not the clear yes which r needs. Otherwise it returns "".
@@ -22,7 +24,7 @@ func (r *request) findDoubt(a response, b body) string {
 	case !r.needsYes, len(bytes.Trim(a.body, " \t\r\n\ufeff")) == 0, isYes(normalize(b.text)):
 		return ""
 	case b.fields == nil && strings.HasPrefix(http.DetectContentType([]byte(b.text)), "text/html"):
-		return "the body is an HTML page"
+		return htmlDoubt
 	case b.fields == nil:
 		return "the body is " + describeValue(normalize(b.text))
 	}

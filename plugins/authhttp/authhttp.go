@@ -240,6 +240,11 @@ func (a *authHTTP) Sends(name string) bool { return a.acl.uses(name) }
 // AskTopic implements backend.TopicAsker.
 func (a *authHTTP) AskTopic(ctx context.Context, c *engine.ClientInfo, action engine.Action, topic string) (engine.Verdict, error) {
 	d, err := a.acl.ask(ctx, placeholder.WithOptions(ctx, placeholder.OfTopic(c, action, topic)))
+	// After a failure, deliveries follow the last answer. A service that refuses with {"result":"denied"} could then never end a right.
+	if errors.Is(err, errUnclear) && engine.IsBackgroundCheck(ctx) {
+		a.acl.service.log.Error("unclear HTTP response treated as a denial", "key", a.acl.key, "url", a.acl.shown, "err", err)
+		return engine.Deny, nil
+	}
 	if err != nil {
 		return engine.Deny, err
 	}

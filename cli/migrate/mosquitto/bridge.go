@@ -219,6 +219,7 @@ func (r *reader) bridgeTopics(b section, key string) {
 		pattern, direction, qos, local, remote := words[0], strings.ToLower(words[1]), words[2], words[3], words[4]
 		if qos = qos[:len(qos)-len(strings.TrimLeft(qos, "0123456789"))]; qos == "" { // mosquitto reads only the leading digits
 			qos = "0"
+			r.changed(inventory.Settings, "topic at "+o.place, 1, "its third word is read as QoS 0, and not as a prefix", "put a QoS before the prefixes")
 		}
 		directions := []string{direction}
 		if direction == "both" {

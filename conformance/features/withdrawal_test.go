@@ -126,6 +126,7 @@ func TestRetiredDeviceLeavesNothing(t *testing.T) {
 		s.ctl("has no access rules", "acl", "user", "show", "p006")
 
 		s.ctl("added", "users", "add", "p006", "new")
+		s.ctl("stored", "acl", "user", "set", "p006", "allow all #")
 		successor := s.dial(s.far, "external", withWill(resuming(login("offline", "p006", "new")), 0), "cmd")
 		backend.Say("cmd", 1, "hello")
 		successor.Want("cmd", 1, "hello")
@@ -149,6 +150,7 @@ func TestDeletionCanKeepSessions(t *testing.T) {
 		backend.Say("cmd", 1, "queued")
 
 		s.ctl("added", "users", "add", "own", "secret")
+		s.ctl("stored", "acl", "user", "set", "own", "allow all #")
 		device := s.dial(s.far, "external", resuming(login("allowed", "own", "secret")))
 		device.Want("cmd", 1, "queued")
 
@@ -299,8 +301,9 @@ func TestReplacedListsAreInEffectAtOnce(t *testing.T) {
 			{"username": "pump", "rules": [{"permission": "allow", "action": "all", "topic": "new"}]}]`
 		file := testkit.WriteFile(s.t, filepath.Join(s.t.TempDir(), "lists.json"), []byte(lists))
 		backend := s.dial(s.near, "external", hello("backend"))
+		s.ctl("added", "users", "add", "valve", "secret")
+		s.ctl("added", "users", "add", "pump", "secret")
 		for user, command := range map[string][]string{"valve": {"set", "valve", "allow all new"}, "pump": {"import", file}} {
-			s.ctl("added", "users", "add", user, "secret")
 			device := s.dial(s.far, "external", login(user, user, "secret"), "old", "new")
 			s.ctl("stored", append([]string{"acl", "user"}, command...)...)
 			backend.Say("old", 1, "withheld")

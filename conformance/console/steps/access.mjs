@@ -61,25 +61,6 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		await see('The built-in rules protect only $SYS.')
 	})
 
-	await step('a username gets its own access rules', async () => {
-		await go('device/pump')
-		await field('Rules').fill('allow everything')
-		await button('Apply').click()
-		await see('Line 1 is not a rule.')
-		await field('Rules').fill('allow all dev/${username}/#\ndeny all #')
-		await button('Apply').click()
-		await see('The rules are in effect.')
-		await go('acl?tab=users')
-		await row('pump').getByRole('link').click()
-		await see('Access rules of this username')
-		await field('Rules').fill('')
-		await button('Apply').click()
-		await button('End confinement').click()
-		await answer('End confinement')
-		await go('acl?tab=users')
-		await see('No username has its own rules.')
-	})
-
 	await step('device users are added, imported, exported and deleted', async () => {
 		await go('devices')
 		await button('Add device user').click()
@@ -144,5 +125,25 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		await see('It will no longer check logins.', dialog)
 		await answer('Unload')
 		await row('emqx_auth_username').filter({ hasText: 'Not loaded' }).waitFor()
+	})
+
+	// This comes last, because users that are added after it start confined.
+	await step('a username gets its own access rules', async () => {
+		await go('device/pump')
+		await field('Rules').fill('allow everything')
+		await button('Apply').click()
+		await see('Line 1 is not a rule.')
+		await field('Rules').fill('allow all dev/${username}/#\ndeny all #')
+		await button('Apply').click()
+		await see('The rules are in effect.')
+		await go('acl?tab=users')
+		await row('pump').getByRole('link').click()
+		await see('Access rules of this username')
+		await field('Rules').fill('')
+		await button('Apply').click()
+		await button('End confinement').click()
+		await answer('End confinement')
+		await go('acl?tab=users')
+		await see('No username has its own rules.')
 	})
 }

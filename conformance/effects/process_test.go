@@ -39,7 +39,7 @@ func launch(t *testing.T, descriptors int, settings map[string]string, flags ...
 	listening := regexp.MustCompile(`listener="([^"]+)" address=(\S+)\s`)
 	testkit.Must(t, p.Await(testkit.Check(func() bool {
 		for _, m := range listening.FindAllStringSubmatch(p.Output.String(), -1) {
-			p.address[m[1]] = m[2]
+			p.address[m[1]] = strings.Replace(m[2], "[::]", "127.0.0.1", 1) // the default password needs a local host name
 		}
 		return len(p.address) >= 3
 	})))

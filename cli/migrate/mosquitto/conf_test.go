@@ -56,7 +56,7 @@ func TestSettings(t *testing.T) {
 			`bridge.hub_1.address=[::1]:8883 bridge.hub_1.start_type=manual bridge.hub_1.password=hush bridge.hub_1.ssl=on bridge.hub_1.forwards=#,a/x
 			bridge.hub_1.mountpoint=p/ bridge.hub_1.subscription.1.topic=c/# bridge.hub_1.subscription.1.qos=2 bridge.hub_1.receive_mountpoint=up/`, "client ID"},
 		{"prefix taken off", `connection b;address h;topic # both 0 "" p/`, "bridge.b.forwards=# bridge.b.subscription.1.topic=p/# bridge.b.receive_strip_prefix=p/", "client ID"},
-		{"word for a QoS", "connection b;address h;topic # both solar/", "bridge.b.forwards=# bridge.b.subscription.1.qos=0", "not as a prefix"},
+		{"word for a QoS", "connection b;address h;topic # both solar/", "bridge.b.forwards=# bridge.b.subscription.1.qos=0", "client ID"},
 		{"two prefixes", `connection b;address h;remote_clientid c;topic a in 0 "" p/;topic b in 0 "" q/`,
 			"bridge.b.subscription.2.topic=q/b bridge.b.receive_mapping.1=p/a,p/, bridge.b.receive_mapping.2=q/b,q/, bridge.b.receive_strip_prefix=", ""},
 		{"prefix and renamed topic", `connection b;address h;remote_clientid c;topic R/# out 0 solar/;topic x out;topic "" out 1 home/alarm cloud/alarm`,

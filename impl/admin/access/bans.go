@@ -149,13 +149,16 @@ func errBanInThePast() error {
 
 // AddBan is like [Service.BanNow], but keeps a ban that lasts longer than b, and reports that. Clients are still disconnected if b asks for it.
 func AddBan(ctx context.Context, s *Service, b Ban) (keptLonger bool, err error) {
-	if b.Until != 0 && b.Until <= s.cluster.Now().Unix() {
+	if b.Until == 0 { // no ban is longer, so the round trips for reading the present one are saved
+		return false, s.Ban(ctx, b)
+	}
+	if b.Until <= s.cluster.Now().Unix() {
 		return false, errBanInThePast()
 	}
 	lookup := func(v raftstore.View, who string) (raftstore.Ban, bool) { return v.Ban(b.As, who) }
 	err = raftstore.Update(ctx, s.cluster.Store, raftstore.Row(lookup, b.Who), func(ctx context.Context, old *raftstore.Ban) error {
 		next := b
-		if keptLonger = old != nil && b.Until != 0 && (old.Until == 0 || old.Until > b.Until); keptLonger {
+		if keptLonger = old != nil && (old.Until == 0 || old.Until > b.Until); keptLonger {
 			next = banOf(*old)
 			next.Disconnect = old.Disconnect || b.Disconnect
 		}

@@ -422,9 +422,9 @@ func zoneKeys() []Key {
 		inherit("acl_deny_action", "acl_deny_action", Enum, Key{Enum: []string{"ignore", "disconnect"}}),
 		inherit("max_packet_size", "mqtt.max_packet_size", Bytesize, Key{Min: 16, Max: 256<<20 + 4}),
 		z(Key{Name: "max_payload_size", Type: Bytesize, Default: "0", Min: 0, Max: 256 << 20, Unlisted: true, Guards: Nothing,
-			Doc: "Maximum payload of a message or will. A larger message is dropped and counted, and its publisher stays connected. Only an MQTT 5 publisher learns of that, from reason code 0x83. A client with a larger will is refused. 0 means no limit."}),
+			Doc: "Maximum payload of a message or will. A larger message is dropped and counted, and its publisher stays connected. Only an MQTT 5 publisher learns of that, from reason code 0x83. A client with a larger will is refused. The value of the zone external also applies to the messages that bridges receive. 0 means no limit."}),
 		z(Key{Name: "strict_topics", Type: Flag, Default: "off", Unlisted: true, Guards: Nothing,
-			Doc: "Whether a message or will is rejected if its topic has a control character or a Unicode noncharacter. Subscribers that use libmosquitto fail on such a topic. With off, the topic is accepted and raises the alarm unportable_topic."}),
+			Doc: "Whether control characters and Unicode noncharacters are rejected in topics, filters, client IDs, usernames and the properties of messages. Subscribers that use libmosquitto fail on them. With off, such a topic is accepted and raises the alarm unportable_topic. The value of the zone external also applies to the messages that bridges receive."}),
 		inherit("max_clientid_len", "mqtt.max_clientid_len", Integer, Key{Min: 23, Max: 65535}),
 		inherit("max_topic_levels", "mqtt.max_topic_levels", Integer, Key{Min: 0, Max: 4096}),
 		inherit("max_qos_allowed", "mqtt.max_qos_allowed", Integer, Key{Min: 0, Max: 2}),
@@ -434,6 +434,8 @@ func zoneKeys() []Key {
 		inherit("shared_subscription", "mqtt.shared_subscription", Flag, Key{}),
 		z(Key{Name: "server_keepalive", Type: Integer, Default: "0", Min: 0, Max: 65535, Guards: Nothing,
 			Doc: "Keep-alive, in seconds, that MQTT 5 clients are told to use instead of their own. 0 leaves the client's value unchanged."}),
+		z(Key{Name: "max_keepalive", Type: Integer, Default: "0", Min: 0, Max: 65535, Unlisted: true, Guards: Nothing,
+			Doc: "Longest keep-alive, in seconds. An MQTT 5 client that asks for a longer one, or for none, is told to use this value. Such a client of MQTT 3.1 or 3.1.1 cannot be told, and is refused. 0 means no limit."}),
 		z(Key{Name: "keepalive_backoff", Type: Float, Default: "0.75", Min: 0.5, Max: 10, V2: v2("mqtt.keepalive_backoff", "float"), Guards: Nothing,
 			Doc: "Factor for the keep-alive timeout, which is 2 times this value times the client's keep-alive. A " +
 				"client that is silent for that long is disconnected. 0.75 gives 1.5 times the keep-alive, as MQTT " +

@@ -35,6 +35,7 @@ type Zone struct {
 	WildcardSubscription bool
 	SharedSubscription   bool
 	ServerKeepAlive      int     // seconds; 0 keeps the client's value
+	MaxKeepAlive         int     // seconds; 0 is no limit
 	KeepAliveBackoff     float64 // the keep-alive timeout is twice this times the keep-alive
 	MaxSubscriptions     int     // 0 is no limit
 	UpgradeQoS           bool
@@ -94,6 +95,7 @@ func (c *Config) Zone(name string) Zone {
 		WildcardSubscription: c.Bool(p + "wildcard_subscription"),
 		SharedSubscription:   c.Bool(p + "shared_subscription"),
 		ServerKeepAlive:      c.Int(p + "server_keepalive"),
+		MaxKeepAlive:         c.Int(p + "max_keepalive"),
 		KeepAliveBackoff:     c.Float(p + "keepalive_backoff"),
 		MaxSubscriptions:     c.Int(p + "max_subscriptions"),
 		UpgradeQoS:           c.Bool(p + "upgrade_qos"),

@@ -236,7 +236,23 @@ func (c *Conn) checkConnect(hs *handshake, z *Zone) packet.ReasonCode {
 		r.ClientID, hs.assigned = newClientID(), true // [MQTT-3.1.3-6] [MQTT-3.2.2-16]
 	}
 	r.Attributes = z.initialAttributes(hs)
-	return z.checkConnectLimits(p, r.ClientID)
+	return z.checkConnectLimits(hs, r.ClientID)
+}
+
+// keepAliveFor returns the keep-alive of a connection.
+func (z *Zone) keepAliveFor(p *packet.Connect) uint16 {
+	if p.Version != packet.V5 { // its CONNACK cannot carry another one
+		return p.KeepAlive
+	}
+	seconds := cmp.Or(z.ServerKeepAlive, p.KeepAlive) // [MQTT-3.2.2-21]
+	if z.keepAliveFits(seconds) {
+		return seconds
+	}
+	return z.MaxKeepAlive
+}
+
+func (z *Zone) keepAliveFits(seconds uint16) bool {
+	return z.MaxKeepAlive == 0 || seconds != 0 && seconds <= z.MaxKeepAlive
 }
 
 // clientIDFits reports whether a client ID is within the zone's limit [MQTT-3.1.3-5].
@@ -485,10 +501,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	}
 	d.Attributes = c.login().attributes
 	c.setLease(d.Until)
-	c.keepAlive = p.KeepAlive
-	if z.ServerKeepAlive > 0 && p.Version == packet.V5 { // [MQTT-3.2.2-21]; an MQTT 3.x CONNACK cannot carry it
-		c.keepAlive = z.ServerKeepAlive
-	}
+	c.keepAlive = z.keepAliveFor(p)
 	c.receiveMax, c.maxPacket = p.ReceiveMaximum, p.MaximumPacketSize
 	c.problemInfo = p.Version == packet.V5 && !p.NoProblemInfo
 	if code := c.mount(b, hs, z, &d); code != packet.Success {
@@ -725,8 +738,8 @@ func (c *Conn) connack(hs *handshake, z *Zone, present bool) packet.Connack {
 		ack.TopicAliasMaximum = c.aliasMaxIn
 		ack.WildcardUnavailable = !z.WildcardSubscription
 		ack.SharedSubsUnavailable = !z.SharedSubscription
-		if z.ServerKeepAlive > 0 {
-			ack.ServerKeepAlive = packet.Some(z.ServerKeepAlive)
+		if z.ServerKeepAlive > 0 || c.keepAlive != p.KeepAlive {
+			ack.ServerKeepAlive = packet.Some(c.keepAlive)
 		}
 		if p.RequestResponse { // [MQTT-3.1.2-28]
 			ack.ResponseInformation = responseTopic(c.tenant.own(hs.req.ClientID))

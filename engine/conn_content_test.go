@@ -69,3 +69,55 @@ func TestMaxPayloadSize(t *testing.T) {
 		hub.silent()
 	}
 }
+
+func TestStrictTopicsCoversOtherTexts(t *testing.T) {
+	const text = "a\x01"
+	var none packet.Properties
+	for _, isStrict := range []bool{false, true} {
+		w := newWorld(t, zone(func(z *Zone) { z.StrictTopics = isStrict }))
+		check := func(what string, code packet.ReasonCode) {
+			t.Helper()
+			if code.Failed() != isStrict {
+				t.Errorf("%s, strict %t: got %v", what, isStrict, code)
+			}
+		}
+		check("client ID", w.dial(packet.V5).hello(text).Code)
+		check("username", w.dial(packet.V5).hello("named", func(c *packet.Connect) { c.HasUsername, c.Username = true, text }).Code)
+		hub, device := w.connect(packet.V5, "hub"), w.connect(packet.V5, "device")
+		check("filter", device.subscribeCode(text))
+		hub.subscribe("#", 0)
+		for name, properties := range map[string]packet.Properties{
+			"content type": none.AddContentType(text), "response topic": none.AddResponseTopic(text),
+			"name of a property": none.AddUser(text, ""), "value of a property": none.AddUser("a", "b").AddUser("a", text),
+		} {
+			check(name+" of a will", w.dial(packet.V5).hello(name, func(c *packet.Connect) { c.Will = &packet.Will{Topic: "w", Properties: properties} }).Code)
+			p := pub("t", "x", 1, 1)
+			p.Properties = properties
+			device.say(p)
+			if check(name, device.fetch(packet.TypePuback).Code); !isStrict {
+				hub.expect("t", "x", 0)
+			}
+			hub.silent()
+		}
+	}
+}
+
+func TestMaxKeepAlive(t *testing.T) {
+	for _, c := range []struct {
+		version            packet.Version
+		imposed, sent, ack uint16
+		isRefused          bool
+	}{
+		{packet.V5, 0, 60, 0, false}, {packet.V5, 0, 61, 60, false}, {packet.V5, 0, 0, 60, false}, {packet.V5, 30, 0, 30, false}, {packet.V5, 90, 10, 60, false},
+		{packet.V311, 0, 60, 0, false}, {packet.V311, 0, 61, 0, true}, {packet.V31, 30, 0, 0, true},
+	} {
+		w := newWorld(t, zone(func(z *Zone) { z.MaxKeepAlive, z.ServerKeepAlive = 60, c.imposed }))
+		ack := w.dial(c.version).hello("c", func(p *packet.Connect) { p.KeepAlive = c.sent })
+		if ack.Code.Failed() != c.isRefused || ack.ServerKeepAlive.Or(0) != c.ack {
+			t.Errorf("%+v: got %v and the keep-alive %v", c, ack.Code, ack.ServerKeepAlive)
+		}
+		if w.pass(100 * time.Second); w.e.connOf("c") != nil {
+			t.Errorf("%+v: the silent client is still connected", c)
+		}
+	}
+}

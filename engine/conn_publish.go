@@ -78,6 +78,9 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	if !en.isPortable && !c.acceptsTopic(z, en) {
 		return c.rejectTopic(b, p)
 	}
+	if z.StrictTopics && !hasPortableProperties(p.Properties) {
+		return c.rejectBecause(b, p, packet.ImplementationSpecificError, unportablePropertyText)
+	}
 	if z.MaxPayloadSize > 0 && len(p.Payload) > z.MaxPayloadSize {
 		return c.rejectPayload(b, p, z)
 	}

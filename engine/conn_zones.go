@@ -30,11 +30,11 @@ func (c *Conn) applyZones(hs *handshake, d *Decision) packet.ReasonCode {
 		if code := c.checkAnonymous(hs, z); code != packet.Success {
 			return code
 		}
-		if code := z.checkConnectLimits(&hs.connect, c.tenant.own(r.ClientID)); code != packet.Success {
+		if code := z.checkConnectLimits(hs, c.tenant.own(r.ClientID)); code != packet.Success {
 			return code
 		}
 	}
-	if w := hs.connect.Will; w != nil && !isPortableTopic(w.Topic) {
+	if w := hs.connect.Will; w != nil && !isPortable(w.Topic) {
 		c.reportUnportable(r.ClientID, w.Topic)
 	}
 	return packet.Success
@@ -45,12 +45,22 @@ func (hs *handshake) isBoundBy(z *Zone) bool {
 	return z.UseUsernameAsID && hs.req.Username != "" && !hs.sharedLogin
 }
 
-// checkConnectLimits checks a client's will, and its ID without a tenant's prefix.
-func (z *Zone) checkConnectLimits(p *packet.Connect, clientID string) packet.ReasonCode {
-	if !z.clientIDFits(clientID) || z.StrictMode && p.Version == packet.V31 && len(clientID) > 23 {
+// checkConnectLimits checks a client's CONNECT, and its ID without a tenant's prefix.
+func (z *Zone) checkConnectLimits(hs *handshake, clientID string) packet.ReasonCode {
+	switch p := &hs.connect; {
+	case !z.clientIDFits(clientID), z.StrictMode && p.Version == packet.V31 && len(clientID) > 23:
 		return packet.ClientIdentifierNotValid
+	case z.StrictTopics && !isPortable(p.ClientID):
+		hs.why = "the client ID has a control character or a noncharacter, and the zone has strict_topics"
+		return packet.ClientIdentifierNotValid
+	case z.StrictTopics && !isPortable(p.Username):
+		hs.why = "the username has a control character or a noncharacter, and the zone has strict_topics"
+		return packet.BadUserNameOrPassword
+	case p.Version != packet.V5 && !z.keepAliveFits(p.KeepAlive):
+		hs.why = "the client has no keep-alive, or a longer one than the zone's max_keepalive"
+		return packet.ClientIdentifierNotValid // MQTT 3.x has no better code
 	}
-	return z.checkWill(p.Will)
+	return z.checkWill(hs.connect.Will)
 }
 
 // bothZones returns the listener's zone and the connection's own, which differ if the client's tenant has a zone.

@@ -151,6 +151,7 @@ type Zone struct {
 	IdleTimeout      time.Duration // time allowed for the CONNECT packet
 	KeepAliveBackoff float64       // a client times out after 2 * backoff * keep-alive; 0.75 gives the standard's 1.5
 	ServerKeepAlive  uint16        // overrides the keep-alive of MQTT 5.0 clients unless 0 [MQTT-3.2.2-21]
+	MaxKeepAlive     uint16        // replaces a longer or missing keep-alive in MQTT 5.0, and refuses it in MQTT 3.x; 0 means no limit
 
 	AllowAnonymous *bool // nil means Settings.AllowAnonymous
 	// Newcomers are the anonymous clients that the zone admits in any case, until [Engine.SetHasLogins] ends that.
@@ -179,7 +180,7 @@ type Zone struct {
 	ProtectSessions      bool              // like RejectOtherUser, but only for a session whose username was verified
 	Mountpoint           string            // prefix of all topics and filters; %c is the client ID and %u the username
 	StrictMode           bool              // reject violations of the standard that brokers commonly tolerate
-	StrictTopics         bool              // reject the topics of messages and wills that have control characters or noncharacters
+	StrictTopics         bool              // reject control characters and noncharacters in topics, filters, names and the properties of messages
 	Lenient              bool              // accept some malformed MQTT 3.x packets; see packet.Connect
 	RefusedLogin         packet.ReasonCode // reason code for every rejected login; 0 uses the authenticator's code
 	IgnoreLoopDeliver    bool              // treat every subscription as No Local

@@ -260,6 +260,8 @@ func (z *Zone) checkFilter(sent, filter string, shared bool) packet.ReasonCode {
 	switch rest, local := topic.CutLocal(filter); {
 	case !z.nameFits(filter), z.RejectExclusive && strings.HasPrefix(sent, "$exclusive/"), local && !topic.ValidFilter(rest):
 		return packet.TopicFilterInvalid
+	case z.StrictTopics && !isPortable(sent):
+		return packet.TopicFilterInvalid
 	case !z.WildcardSubscription && topic.HasWildcard(filter):
 		return packet.WildcardSubsNotSupported
 	case !z.SharedSubscription && shared:

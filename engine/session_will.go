@@ -91,8 +91,10 @@ func (z *Zone) checkWill(w *packet.Will) packet.ReasonCode {
 		return packet.QoSNotSupported
 	case w.Retain && !z.RetainAvailable: // [MQTT-3.2.2-13]
 		return packet.RetainNotSupported
-	case !z.nameFits(w.Topic) || !topic.ValidName(w.Topic), z.StrictTopics && !isPortableTopic(w.Topic):
+	case !z.nameFits(w.Topic) || !topic.ValidName(w.Topic), z.StrictTopics && !isPortable(w.Topic):
 		return packet.TopicNameInvalid
+	case z.StrictTopics && !hasPortableProperties(w.Properties):
+		return packet.ImplementationSpecificError
 	case z.MaxPayloadSize > 0 && len(w.Payload) > z.MaxPayloadSize:
 		return packet.PacketTooLarge
 	}

@@ -83,6 +83,7 @@ func zone(c config.Zone) engine.Zone {
 	z.IdleTimeout = c.IdleTimeout
 	z.KeepAliveBackoff = c.KeepAliveBackoff
 	z.ServerKeepAlive = uint16(min(c.ServerKeepAlive, math.MaxUint16))
+	z.MaxKeepAlive = uint16(min(c.MaxKeepAlive, math.MaxUint16))
 	z.AllowAnonymous = new(c.Anonymous == config.AllAnonymous)
 	switch c.Anonymous {
 	case config.LocalUntilPlugin:

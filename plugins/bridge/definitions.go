@@ -179,7 +179,7 @@ func (s *settings) hasNewSettings() bool {
 			return true
 		}
 	}
-	return s.protocol == preferV5
+	return s.protocol == preferV5 || s.config.String(s.key+".verify") == verifyCommonName
 }
 
 // DeleteBridge implements plugins.Bridging.

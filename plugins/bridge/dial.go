@@ -48,7 +48,7 @@ func (s *settings) dial(ctx context.Context, dialer plugins.Dialer) (net.Conn, e
 	}
 	var tlsConfig *tls.Config
 	if secure {
-		if tlsConfig, err = s.tls(); err != nil {
+		if tlsConfig, err = s.tls(u.Hostname()); err != nil {
 			return nil, err
 		}
 	}
@@ -82,10 +82,16 @@ func (s *settings) endpoint() (u *url.URL, secure bool, err error) {
 	return u, secure || tlsScheme || u.Scheme == "wss", nil
 }
 
-func (s *settings) tls() (*tls.Config, error) {
+// verifyCommonName is a value of the key verify that only bridges have.
+const verifyCommonName = "verify_common_name"
+
+func (s *settings) tls(host string) (*tls.Config, error) {
 	c, err := backend.TLS(s.config, s.key)
 	if err != nil {
 		return nil, err
+	}
+	if s.config.String(s.key+".verify") == verifyCommonName {
+		backend.AcceptCommonName(c, host)
 	}
 	for _, name := range s.config.List(s.key + ".tls_versions") {
 		v := tls.VersionTLS10 + uint16(slices.Index(tlsNames, name))

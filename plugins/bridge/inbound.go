@@ -28,7 +28,7 @@ func (r *relay) receive(p *packet.Publish) error {
 	name := r.settings.inMappings.rename(p.Topic)
 	r.checkEcho(p)
 	r.replays.remoteBacklog = r.replays.remoteBacklog || r.replays.until.IsZero()
-	switch {
+	switch rejection := r.env.Engine.CheckContent(name, p); {
 	case r.session.duplicates.isDuplicate(p), p.QoS == 2 && r.session.unpublished[p.PacketID]:
 	case r.isOwn(p), r.isReplay(name, p), r.session.echoes.consume(p):
 	case r.settings.isNotification(name), r.settings.notifiesRemote && r.settings.isNotification(string(p.Topic)):
@@ -38,6 +38,8 @@ func (r *relay) receive(p *packet.Publish) error {
 		}
 	case name == "" || len(name) > packet.MaxString:
 		r.queue.Drop(1, fmt.Errorf("the topic %.200q is empty or too long after applying receive_strip_prefix and receive_mountpoint", p.Topic))
+	case rejection != nil:
+		r.queue.Drop(1, fmt.Errorf("rejected a message on %.200q: %w", p.Topic, rejection))
 	case r.adopted && p.QoS == 0:
 		r.publishOnHost(name, p)
 	default:

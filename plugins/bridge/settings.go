@@ -116,6 +116,10 @@ func keys() []config.Key {
 	for i := range all {
 		k := &all[i]
 		k.Plugin = name
+		if k.Name == p+"verify" {
+			k.Enum = append(k.Enum, verifyCommonName)
+			k.Doc += " verify_common_name is like verify_peer, but also accepts the host name as the common name of a certificate that has no DNS names, as mosquitto does."
+		}
 		for _, known := range append([]string{k.Name}, k.Aliases...) { // the key names of EMQ X 3.2
 			k.Aliases = append(k.Aliases, strings.Replace(known, "bridge.", "bridge.mqtt.", 1))
 		}

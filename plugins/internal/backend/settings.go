@@ -1,11 +1,13 @@
 package backend
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -91,7 +93,10 @@ func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 		}
 	}
 	if verify := cfg.String(prefix + ".verify"); c.RootCAs != nil && verify == "" || verify == "verify_ca" {
-		c.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(c.RootCAs, s.PeerCertificates) }
+		c.VerifyConnection = func(s tls.ConnectionState) error {
+			_, err := verifyChain(c.RootCAs, s.PeerCertificates)
+			return err
+		}
 	}
 	cert, key := cfg.Path(prefix+".certfile"), cfg.Path(prefix+".keyfile")
 	if cert == "" && key == "" {
@@ -127,15 +132,38 @@ func AuthTLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 	return c, err
 }
 
+// AcceptCommonName makes c verify the server's chain and name as OpenSSL does: a certificate without DNS names may have the host name, but
+// not an IP address, as its common name.
+func AcceptCommonName(c *tls.Config, host string) {
+	host = cmp.Or(c.ServerName, host)
+	c.InsecureSkipVerify = true // the following replaces Go's check
+	c.VerifyConnection = func(s tls.ConnectionState) error {
+		chains, err := verifyChain(c.RootCAs, s.PeerCertificates)
+		if err != nil {
+			return err
+		}
+		leaf := *s.PeerCertificates[0]
+		limitsNames := func(ca *x509.Certificate) bool { return len(ca.PermittedDNSDomains)+len(ca.ExcludedDNSDomains) > 0 }
+		if len(leaf.DNSNames) == 0 && !slices.ContainsFunc(chains[0], limitsNames) { // Go has not checked the common name against such limits
+			leaf.DNSNames = []string{leaf.Subject.CommonName}
+		}
+		if err := leaf.VerifyHostname(host); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
+		}
+		return nil
+	}
+}
+
 // verifyChain verifies a certificate chain without checking the host name. Existing EMQ configurations often address a
 // server by a name that its certificate lacks.
-func verifyChain(roots *x509.CertPool, chain []*x509.Certificate) error {
+func verifyChain(roots *x509.CertPool, chain []*x509.Certificate) ([][]*x509.Certificate, error) {
 	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, c := range chain[1:] {
 		o.Intermediates.AddCert(c)
 	}
-	if _, err := chain[0].Verify(o); err != nil {
-		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+	verified, err := chain[0].Verify(o)
+	if err != nil {
+		return nil, &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
 	}
-	return nil
+	return verified, nil
 }

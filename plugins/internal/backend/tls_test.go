@@ -3,6 +3,7 @@ package backend
 import (
 	"cmp"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -58,6 +59,39 @@ func TestAuthenticationPluginChecksTheNameBesideACA(t *testing.T) {
 		}
 		if err = AdviceFor("auth.x.ssl").AddTo(err); (err == nil) != (advice == "") || !strings.Contains(fmt.Sprint(err), advice) {
 			t.Errorf("%s: got %v, want %q", settings, err, advice)
+		}
+	}
+}
+
+func TestAcceptCommonName(t *testing.T) {
+	ca, otherCA := testkit.SelfSigned(t, testkit.CATemplate("CA")), testkit.SelfSigned(t, testkit.CATemplate("CA"))
+	template := testkit.CATemplate("limited CA")
+	template.PermittedDNSDomains = []string{"example.com"}
+	limitedCA := testkit.SelfSigned(t, template)
+	roots := ca.Pool()
+	roots.AppendCertsFromPEM(limitedCA.PEM())
+	for _, c := range []struct {
+		name, host, commonName string
+		dnsNames               []string
+		issue                  func(testing.TB, x509.Certificate) *testkit.Cert
+		want                   bool
+	}{
+		{"common name", "hub", "HUB", nil, ca.Issue, true},
+		{"alternative name", "hub", "other", []string{"hub"}, ca.Issue, true},
+		{"another common name", "hub", "other", nil, ca.Issue, false},
+		{"common name beside an alternative name", "hub", "hub", []string{"other"}, ca.Issue, false},
+		{"IP address", "10.0.0.1", "10.0.0.1", nil, ca.Issue, false},
+		{"another CA", "hub", "hub", nil, otherCA.Issue, false},
+		{"name outside the CA's limits", "hub", "hub", nil, limitedCA.Issue, false},
+	} {
+		template := testkit.LeafTemplate(c.commonName)
+		template.DNSNames = c.dnsNames
+		leaf, err := x509.ParseCertificate(c.issue(t, template).TLS()[0].Certificate[0])
+		testkit.Must(t, err)
+		options := &tls.Config{RootCAs: roots}
+		AcceptCommonName(options, c.host)
+		if err := options.VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf}}); (err == nil) != c.want {
+			t.Errorf("%s: got %v, want success: %t", c.name, err, c.want)
 		}
 	}
 }

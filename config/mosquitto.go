@@ -14,6 +14,8 @@ type Mosquitto struct {
 	PIDFile      string
 	// Reassigned has the places of the options that apply to another listener than in release 0.12.0.
 	Reassigned []string
+	// FurtherAddresses has the keys of the listeners for a host name's addresses after the first, except for loopback addresses.
+	FurtherAddresses []string
 }
 
 // Mosquitto returns nil unless the node runs a mosquitto.conf.

@@ -6,9 +6,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
 )
 
-// aclFile adds an ACL file to the policy.
-func (r *reader) aclFile(file, text string) {
-	p := r.policy
+// aclFile adds an ACL file to a policy.
+func (r *reader) aclFile(p *policy, file, text string) {
 	owner, count := &p.anonymous, 0
 	for n, line := range lines(text) {
 		switch word, rest := cutWord(line); {

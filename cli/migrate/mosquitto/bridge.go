@@ -27,6 +27,7 @@ func (r *reader) bridges() {
 		} else if id := b.value("remote_clientid"); id != "" {
 			r.bridgeIDs["local."+id] = true
 		}
+		r.at = b
 		r.bridge(b)
 	}
 }
@@ -55,6 +56,7 @@ func (r *reader) bridge(b section) {
 		r.missing(inventory.Settings, label, 1, "it has no usable address", "configure the bridge by hand")
 		return
 	}
+	r.cite(key+".address", "address")
 	if more != "" && more[0] != '#' {
 		r.left(inventory.Settings, label, 1, "only the first of its addresses is migrated", "put the addresses behind one DNS name or load balancer")
 	}
@@ -105,6 +107,11 @@ func (r *reader) bridgeQueue(b section, key string) {
 	switch {
 	case b.flag("local_cleansession", b.flag("cleansession", false)):
 		r.set("a clean local session", key+".drop_offline", "all")
+		if b.word("local_cleansession") != "" {
+			r.cite(key+".drop_offline", "local_cleansession")
+		} else {
+			r.cite(key+".drop_offline", "cleansession")
+		}
 	case g.flag("queue_qos0_messages", false):
 	case g.flag("upgrade_outgoing_qos", false) && r.inv.Settings[key+".max_qos"] != "0":
 		r.changed(inventory.Settings, "upgrade_outgoing_qos", 1, "a bridge does not raise the QoS of a message, and queues QoS 0 messages too", "")
@@ -148,9 +155,7 @@ func (r *reader) bridgeVerification(b section, label, key string) {
 		r.set("bridge_insecure", key+".verify", "verify_ca")
 		return
 	}
-	r.inv.Settings[key+".verify"] = "verify_peer"
-	r.changed(inventory.Settings, "TLS of "+label, 1, "the remote broker's certificate must have the host name among its alternative names; mosquitto also accepted it in the subject",
-		"if it does not, set "+key+".verify = verify_ca, which checks only that the CA in "+key+".cacertfile issued the certificate")
+	r.set("TLS of "+label, key+".verify", "verify_common_name")
 }
 
 // bridgeAddress parses HOST or HOST:PORT. mosquitto writes an IPv6 host without brackets.
@@ -164,6 +169,8 @@ func bridgeAddress(s string) string {
 // bridgeDirection holds the topic lines for one direction of a bridge.
 type bridgeDirection struct {
 	filters      []string
+	lines        section           // the line of each filter
+	mappingLines section           // likewise for mappings
 	strip, mount string            // the change of prefix of the first line
 	differs      bool              // a later line needs another change
 	mappings     []string          // of the lines that have a prefix, because mosquitto applies the first of those that matches
@@ -172,7 +179,7 @@ type bridgeDirection struct {
 }
 
 // add adds a mapping of from+pattern to to+pattern, and reports whether the bridge can express it.
-func (l *bridgeDirection) add(pattern, from, to, qos string) bool {
+func (l *bridgeDirection) add(line *option, pattern, from, to, qos string) bool {
 	filter := from + pattern
 	if !topic.ValidFilter(filter) || strings.ContainsAny(from+to, "+#{") || from+to != "" && strings.Contains(filter+to, ",") {
 		return false
@@ -187,28 +194,37 @@ func (l *bridgeDirection) add(pattern, from, to, qos string) bool {
 	rest, ok := strings.CutPrefix(from, l.strip)
 	l.differs = l.differs || !ok || l.mount+rest != to
 	if from+to != "" {
-		l.mappings = append(l.mappings, filter+","+from+","+to)
+		l.mappings, l.mappingLines = append(l.mappings, filter+","+from+","+to), append(l.mappingLines, line)
 	}
-	l.qos[filter] = qos
+	l.qos[filter], l.lines = qos, append(l.lines, line)
 	l.filters, l.maxQoS = append(l.filters, filter), max(l.maxQoS, qos)
 	return true
+}
+
+// setFrom sets a key that comes from topic lines, and cites the first of them.
+func (r *reader) setFrom(lines section, key, value string) {
+	bridge := r.at
+	r.at = lines[:min(1, len(lines))]
+	r.set("topic", key, value)
+	r.at = bridge
 }
 
 // bridgePrefixes sets the keys that rename the topics of one direction. Their names begin with key.
 func (r *reader) bridgePrefixes(key string, l bridgeDirection) {
 	if !l.differs {
-		r.set("topic", key+"strip_prefix", l.strip)
-		r.set("topic", key+"mountpoint", l.mount)
+		r.setFrom(l.lines, key+"strip_prefix", l.strip)
+		r.setFrom(l.lines, key+"mountpoint", l.mount)
 		return
 	}
 	for i, mapping := range l.mappings {
-		r.set("topic", key+"mapping."+strconv.Itoa(i+1), mapping)
+		r.setFrom(l.mappingLines[i:], key+"mapping."+strconv.Itoa(i+1), mapping)
 	}
 }
 
 func (r *reader) bridgeTopics(b section, key string) {
 	var in, out bridgeDirection
 	for _, o := range b.all("topic") {
+		r.at = section{o}
 		words := [5]string{1: "out", 2: "0"}
 		for i, word := range topicWord().FindAllString(o.value, len(words)) {
 			if i > 0 && word[0] == '#' {
@@ -227,8 +243,8 @@ func (r *reader) bridgeTopics(b section, key string) {
 		}
 		for _, dir := range directions {
 			switch {
-			case dir == "out" && !strings.Contains(local+pattern, ",") && out.add(pattern, local, remote, qos):
-			case dir == "in" && in.add(pattern, remote, local, qos):
+			case dir == "out" && !strings.Contains(local+pattern, ",") && out.add(o, pattern, local, remote, qos):
+			case dir == "in" && in.add(o, pattern, remote, local, qos):
 				sub := key + ".subscription." + strconv.Itoa(len(in.filters))
 				r.set("topic", sub+".topic", remote+pattern)
 				r.put("topic", sub+".qos", qos)
@@ -237,7 +253,8 @@ func (r *reader) bridgeTopics(b section, key string) {
 			}
 		}
 	}
-	r.set("topic", key+".forwards", strings.Join(out.filters, ","))
+	r.at = b
+	r.setFrom(out.lines, key+".forwards", strings.Join(out.filters, ","))
 	r.bridgePrefixes(key+".", out)
 	r.bridgePrefixes(key+".receive_", in)
 	if len(out.filters) > 0 {
@@ -246,7 +263,7 @@ func (r *reader) bridgeTopics(b section, key string) {
 		r.set("QoS of the topic lines", key+".max_qos", maxQoS)
 		if slices.ContainsFunc(out.filters, func(f string) bool { return out.qos[f] != maxQoS }) {
 			for i, filter := range out.filters {
-				r.set("topic", key+".forward_qos."+strconv.Itoa(i+1), filter+","+out.qos[filter])
+				r.setFrom(out.lines[i:], key+".forward_qos."+strconv.Itoa(i+1), filter+","+out.qos[filter])
 			}
 		}
 	}

@@ -60,12 +60,36 @@ func TestBridgeQueueHasTheStatedLimit(t *testing.T) {
 func TestUpgradeNamesBridgesThatNowDrop(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	s.write(files{"mosquitto.conf": "allow_anonymous true;connection hub;address " + testkit.Address(t) + ";cleansession true;topic # out 1"})
+	s.write(files{"mosquitto.conf": "allow_anonymous true;connection hub;address " + testkit.Address(t) + ";cleansession true;topic # out 1;" +
+		"connection feed;address " + testkit.Address(t) + ";cleansession true;topic # in 1"})
 	s.runNode()
 	testkit.Must(t, s.Stop())
 	testkit.WriteFile(t, filepath.Join(s.dir, "data", "format"), []byte("4\n"))
 	s.launch(testkit.Lacewing(t), "start")
 	testkit.Must(t, second(s.Match(&s.Output, "(bridge hub now follows .* drops all messages .*LACEWING_BRIDGE__HUB__DROP_OFFLINE=off)")))
+	testkit.Must(t, second(s.Match(&s.Output, "(Lacewing started)")))
+	equal(t, "names a bridge that only receives", strings.Contains(s.Output.String(), "bridge feed now follows"), false)
+}
+
+func TestBridgeRejectsWhatClientsMayNotPublish(t *testing.T) {
+	t.Parallel()
+	remote, local := newSite(t), newSite(t)
+	remote.write(files{"mosquitto.conf": "allow_anonymous true"})
+	remote.launch(testkit.Lacewing(t), "start", "--set", "zone.external.strict_topics=off", "--set", "zone.port"+strings.Split(remote.address, ":")[1]+".strict_topics=off")
+	testkit.Must(t, second(remote.Match(&remote.Output, "(Lacewing started)")))
+	source := remote.login("source", "", "")
+	for name, payload := range map[string]string{"a/\r": "1", "a/large": "12345", "a/small": "1234"} {
+		source.publish(name, payload, packet.Publish{QoS: 1, Retain: true})
+	}
+	source.publish("b", "end", packet.Publish{QoS: 1, Retain: true})
+	local.write(files{"mosquitto.conf": "allow_anonymous true;message_size_limit 4;connection hub;address " + remote.address + ";topic a/# in 1;topic b in 1"})
+	local.runNode()
+	hub := local.login("hub", "", "")
+	hub.subscribe(0, packet.Subscription{Filter: "#"})
+	testkit.Must(t, local.Await(testkit.Check(func() bool { return len(hub.messages()) >= 2 })))
+	source.publish("a/last", "1", packet.Publish{QoS: 1})
+	testkit.Must(t, local.Await(testkit.Check(func() bool { return slices.Contains(hub.messages(), "a/last=1") })))
+	equal(t, "messages", hub.messages(), []string{"a/last=1", "a/small=1234", "b=end"})
 }
 
 // forwardedAfterOutage publishes messages while a bridge is cut off. It returns the topics that arrive afterward, with their QoS.

@@ -28,7 +28,7 @@ func FuzzPasswords(f *testing.F) {
 func FuzzACL(f *testing.F) {
 	fuzzText(f, "acl", func(r *reader, text string) {
 		r.policy = newPolicy()
-		r.aclFile("acl", text)
+		r.aclFile(r.policy, "acl", text)
 		r.rules(true)
 	})
 }

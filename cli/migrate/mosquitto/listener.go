@@ -16,7 +16,9 @@ type listener struct {
 	port, host string
 	authConfig
 	anonymous   bool
-	conflicting bool // it has other users or rules than the ones that are migrated
+	conflicting bool      // it has other users or rules than the ones that are migrated
+	policy      *policy   // the rules of its own ACL file; nil if it has the common rules, or none
+	origin      *listener // for a further address of a host name, the listener that states the name
 }
 
 func (l *listener) label() string {
@@ -45,6 +47,11 @@ func (l *listener) identity() string {
 		return "dn"
 	}
 	return ""
+}
+
+// hasProxiedLogins reports whether each client logs in with the common name of a certificate that a load balancer has verified.
+func (l *listener) hasProxiedLogins() bool {
+	return !l.tls() && l.word("enable_proxy_protocol") == "2" && l.flag("require_certificate", false) && l.identity() == "cn"
 }
 
 // isLocal reports whether only clients on the same machine can connect.
@@ -97,6 +104,7 @@ func (l *listener) address() string {
 // reasonToDisable explains why the listener must stay off: in Lacewing it would accept more clients than before, or
 // none. It returns empty strings if the listener can be opened. option is the one that causes this, if there is one.
 func (l *listener) reasonToDisable() (why, todo, option string) {
+	needsTLS := l.flag("proxy_protocol_v2_require_tls", false) || !l.tls() && l.flag("require_certificate", false)
 	switch {
 	case l.conflicting:
 		return "it has users or rules of its own, but a node has only one set of them", "merge the files and run the plan again, or move the listener to a separate node", ""
@@ -104,7 +112,7 @@ func (l *listener) reasonToDisable() (why, todo, option string) {
 		return "MQTT listeners do not support pre-shared keys", "give its devices passwords or certificates", "psk_hint"
 	case l.value("bind_interface") != "":
 		return "it uses bind_interface, but Lacewing listeners bind to addresses", "look up the address of the interface", "bind_interface"
-	case l.flag("proxy_protocol_v2_require_tls", false), !l.tls() && l.flag("require_certificate", false):
+	case needsTLS && !l.hasProxiedLogins():
 		return "it requires TLS or a client certificate, but does not terminate TLS itself", "enforce that requirement in the proxy", "require_certificate"
 	case l.identity() != "" && !l.flag("require_certificate", false):
 		return "it takes usernames from certificates, but require_certificate is not set", "decide whether it should require client certificates", ""
@@ -129,6 +137,7 @@ func (r *reader) listeners() (zones []string) {
 	taken := map[string]*listener{}
 	for i, l := range r.conf.listeners {
 		kind, address := l.kind(), l.address()
+		r.at = l.section
 		if kind == "" {
 			r.left(inventory.Settings, l.label(), 1, "only MQTT over TCP, TLS and WebSocket is migrated", "move its clients to another listener")
 			continue
@@ -149,6 +158,9 @@ func (r *reader) listeners() (zones []string) {
 		}
 		if !r.put(l.label(), key, address) {
 			continue
+		}
+		if l.origin != nil && !l.isLocal() {
+			r.start.Mosquitto.FurtherAddresses = append(r.start.Mosquitto.FurtherAddresses, key)
 		}
 		if host, _, _ := net.SplitHostPort(address); net.IPv6unspecified.Equal(net.ParseIP(host)) {
 			r.put(l.label(), key+".ipv6_only", "on")
@@ -195,7 +207,7 @@ func (r *reader) listenerName(i int) string {
 func (r *reader) mainListener(kind string) *listener {
 	var first *listener
 	for _, l := range r.conf.listeners {
-		if l.kind() != kind {
+		if l.kind() != kind || l.origin != nil {
 			continue
 		}
 		if why, _, _ := l.reasonToDisable(); why == "" && !l.isLocal() {
@@ -234,13 +246,37 @@ func (r *reader) listener(l *listener, key string) {
 	if l.flag("use_username_as_clientid", false) {
 		r.set("use_username_as_clientid", key+".require_username", "on")
 	}
-	if n := l.word("max_connections"); strings.HasPrefix(n, "-") || n != "" && strings.Trim(n, "0") == "" {
-		r.setApproximate("max_connections", key+".max_connections", "1024000", "Lacewing always has a connection limit")
+	r.connectionLimit(l, key+".max_connections")
+	r.proxyProtocol(l, key)
+}
+
+// connectionLimit translates the lowest of the limits on a listener's connections.
+func (r *reader) connectionLimit(l *listener, key string) {
+	word := l.word("max_connections")
+	if strings.HasPrefix(word, "-") || word != "" && strings.Trim(word, "0") == "" {
+		r.setApproximate("max_connections", key, "1024000", "Lacewing always has a connection limit")
 	} else {
-		r.set("max_connections", key+".max_connections", n)
+		r.set("max_connections", key, word)
 	}
-	if l.word("enable_proxy_protocol") != "" {
-		r.set("enable_proxy_protocol", key+".proxy_protocol", "on")
+	for _, name := range []string{"global_max_clients", "global_max_connections"} {
+		lowest, err := strconv.Atoi(r.inv.Settings[key])
+		if n := r.limit(name, 0); n > 0 && (err != nil || n < lowest) {
+			r.setApproximate(name, key, strconv.Itoa(n), "it limits the connections of each listener, and not their sum or the offline sessions")
+		}
+	}
+}
+
+func (r *reader) proxyProtocol(l *listener, key string) {
+	const option = "enable_proxy_protocol"
+	switch l.word(option) {
+	case "":
+	case "1", "2":
+		r.set(option, key+".proxy_protocol", "on")
+		if l.hasProxiedLogins() {
+			r.certificateNames(l, key, true)
+		}
+	default: // it may be meant to turn the protocol off, with which a client can claim any address
+		r.mistake(option, "expected 1 or 2", "check this line")
 	}
 }
 
@@ -270,7 +306,12 @@ func (r *reader) zone(l *listener, name string, anonymous bool) (made bool) {
 	if r.start != nil && l.anonymous && !l.hasLogins() && l.identity() == "" && slices.Contains(r.inv.Plugins, authPlugin) {
 		set("logins at "+l.label(), "enable_authn", "off")
 	}
+	if l.hasProxiedLogins() { // a password must not replace the certificate
+		set("logins at "+l.label(), "enable_authn", "off")
+	}
 	switch {
+	case l.policy != nil: // see writeOwnRules
+		set("rules at "+l.label(), "enable_acl", "on")
 	case r.policy == nil || l.hasRules():
 	case r.start != nil: // see writeOpenListeners
 		set("no rules at "+l.label(), "enable_acl", "on")

@@ -47,6 +47,7 @@ type reader struct {
 	rows  map[inventory.Row]int // index in inv.Rows, keyed by the row without its count
 
 	conf      conf
+	at        section         // the listener, bridge or line that is being translated
 	names     map[string]bool // every username in the password files; true if the user is migrated
 	bindings  int             // users that dynamic security binds to a client ID
 	policy    *policy         // nil if there are no access rules
@@ -109,7 +110,7 @@ func (r *reader) readStandalone(name, text string, f format) error {
 		r.passwords(name, text)
 	case formatACL:
 		r.policy = newPolicy()
-		r.aclFile(name, text)
+		r.aclFile(r.policy, name, text)
 	case formatDynsec:
 		r.policy = newPolicy()
 		if err := r.dynsec(name, text); err != nil {

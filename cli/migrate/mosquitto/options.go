@@ -30,7 +30,7 @@ var families = []family{
 	{scope: scopeBroker, names: `listener connection include_dir per_listener_settings plugin global_plugin plugin_load
 		persistence persistence_file persistence_location persistent_client_expiration max_inflight_messages
 		max_queued_messages max_queued_bytes max_packet_size message_size_limit queue_qos0_messages retain_available
-		retry_interval sys_interval upgrade_outgoing_qos`},
+		retry_interval sys_interval upgrade_outgoing_qos max_keepalive global_max_clients global_max_connections`},
 	{scope: scopeListener, names: `port bind_address bind_interface protocol socket_domain mount_point max_connections max_qos
 		max_topic_alias use_username_as_clientid listener_allow_anonymous plugin_use enable_proxy_protocol cafile capath
 		certfile keyfile ciphers tls_version require_certificate use_identity_as_username use_subject_as_username crlfile
@@ -50,8 +50,6 @@ var families = []family{
 		"Lacewing has no such setting", ""},
 	{scopeBroker, "websockets_headers_size", "the limit applies only to WebSocket listeners, and none is configured", ""},
 	{scopeBroker, "check_retain_source", "the publisher's permissions are not checked again when a retained message is delivered", ""},
-	{scopeBroker, "max_keepalive", "clients may choose any keep-alive", "set zone.external.server_keepalive to impose a keep-alive on MQTT 5 clients"},
-	{scopeBroker, "global_max_clients global_max_connections", "connections are limited per listener", "set max_connections on each listener"},
 	{scopeBroker, "enable_control_api", "there are no $CONTROL topics", "use lacewing ctl or the REST API"},
 	{scopeBroker, "clientid_prefixes", "any client ID is accepted", "give the clients passwords if the prefix served as a secret"},
 	{scopeSecurity, "allow_zero_length_clientid auto_id_prefix listener_auto_id_prefix", "Lacewing assigns its own ID to a client that has none", ""},

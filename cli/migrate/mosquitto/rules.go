@@ -13,12 +13,15 @@ import (
 // anyUser selects every client that has a username.
 const anyUser = `{user, {re, "(?s)."}}`
 
+// wildcardName selects the clients to which mosquitto applies no pattern rule.
+const wildcardName = `{'or', [{client, {re, "[+#]"}}, {user, {re, "[+#]"}}]}`
+
 // allRules names the row that says that the translated rules deny everything.
 const allRules = "all rules"
 
 const (
 	denyAll  = "{deny, all}.\n"
-	allowAll = "{allow, all, publish, [\"" + bridgeState + "\"]}.\n{deny, all, publish, [\"$SYS/#\"]}.\n{allow, all}.\n"
+	allowAll = "{allow, all, publish, [\"" + bridgeState + "\"]}.\n{deny, all, publish, [\"$SYS/#\", \"$share/#\"]}.\n{allow, all}.\n"
 )
 
 // rules generates the acl.conf. anonymous says whether a listener with rules accepts anonymous clients.
@@ -56,58 +59,102 @@ func (r *reader) rules(anonymous bool) {
 // grantsWideFilters reports whether a client may subscribe to more than it may read. Only dynamic security has rules for subscribing.
 func (r *reader) grantsWideFilters() bool { return r.policy != nil && !r.policy.hasControl }
 
-// aclConf returns an acl.conf with three parts: rules for users, pattern rules, and rules for anonymous clients.
-// acl.conf cannot select anonymous clients, so their rules come last, after every client with a username has been
-// decided.
+// aclConf returns an acl.conf. The rules for single listeners precede the common ones.
 func (r *reader) aclConf(anonymous bool) string {
-	p := r.policy
-	lists := [][]entry{p.anonymous.read, p.anonymous.write, p.patterns.read, p.patterns.write, {{filter: "$delayed"}, {filter: "$CONTROL"}}}
-	names := maps.Clone(r.names)
-	for name, u := range p.users {
-		lists, names[name] = append(lists, u.read, u.write), true
-	}
-	w := ruleWriter{reader: r, roots: roots(lists...)}
+	w := ruleWriter{reader: r}
 	w.text.WriteString("%% Access rules migrated from mosquitto. The first matching rule applies.\n")
-	if p.hasControl { // a command would be acknowledged, and have no effect
+	if r.policy.hasControl { // a command would be acknowledged, and have no effect
 		w.text.WriteString("{deny, all, pubsub, [\"$CONTROL/#\"]}.\n")
 	}
-
 	if r.start != nil {
 		w.writeOpenListeners()
+		w.writeOwnRules()
 	}
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if validName(name) {
-			w.writeUser(name)
-		} else {
-			r.left(inventory.Rules, "users whose name is not UTF-8", 1, "no client can have such a name", "")
-		}
-	}
-	w.user = ""
-	hasOwn := len(p.anonymous.read)+len(p.anonymous.write) > 0
-	if anonymous && hasOwn {
-		w.write(anyUser, p.patterns)
-		w.denyRest(anyUser)
-		w.write("all", p.of(""))
-		return w.text.String() + denyAll
-	}
-	if hasOwn && !p.anonymous.dynamic {
-		r.left(inventory.Rules, "anonymous clients", 1, "no listener is known to accept anonymous clients", "if you have anonymous clients, use mosquitto.conf as the source")
-	}
-	w.write("all", p.patterns)
+	w.writePolicy(r.policy, anonymous)
 	return w.text.String() + denyAll
 }
 
 type ruleWriter struct {
 	translator
-	text strings.Builder
+	text   strings.Builder
+	policy *policy // the one that is being written
+	zone   string  // selects the clients that policy applies to; "" for all
 }
 
-// writeOpenListeners writes the rules for the listeners that have none in mosquitto. Their clients still cannot publish to $SYS.
+// writePolicy writes three parts: rules for users, pattern rules, and rules for anonymous clients. acl.conf cannot select
+// anonymous clients, so their rules come last, after every client with a username has been decided.
+func (w *ruleWriter) writePolicy(p *policy, anonymous bool) {
+	lists := [][]entry{p.anonymous.read, p.anonymous.write, p.patterns.read, p.patterns.write, {{filter: "$delayed"}, {filter: "$CONTROL"}}}
+	names := maps.Clone(w.names)
+	for name, u := range p.users {
+		lists, names[name] = append(lists, u.read, u.write), true
+	}
+	w.policy, w.roots = p, roots(lists...)
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		if validName(name) {
+			w.writeUser(name)
+		} else {
+			w.left(inventory.Rules, "users whose name is not UTF-8", 1, "no client can have such a name", "")
+		}
+	}
+	w.user = ""
+	hasOwn := len(p.anonymous.read)+len(p.anonymous.write) > 0
+	if anonymous && hasOwn {
+		w.writeWithoutPatterns(anyUser, rights{})
+		w.write(anyUser, p.patterns)
+		w.denyRest(anyUser)
+		w.writeWithoutPatterns("all", p.anonymous)
+		w.write("all", p.of(""))
+		return
+	}
+	if hasOwn && !p.anonymous.dynamic {
+		w.left(inventory.Rules, "anonymous clients", 1, "no listener is known to accept anonymous clients", "if you have anonymous clients, use mosquitto.conf as the source")
+	}
+	w.writeWithoutPatterns("all", rights{})
+	w.write("all", p.patterns)
+}
+
+// writeWithoutPatterns gives only their own rules to those clients of who that have a wildcard in a name.
+func (w *ruleWriter) writeWithoutPatterns(who string, own rights) {
+	// A rule for %c and %u never allows anything for such a name.
+	couldAllow := func(e entry) bool {
+		return e.allow && !(strings.Contains(e.filter, "%c") && strings.Contains(e.filter, "%u"))
+	}
+	if !own.dynamic && w.policy.patterns.has(couldAllow) {
+		w.write(both(who, wildcardName), own)
+		w.denyRest(both(who, wildcardName))
+	}
+}
+
+// both selects the clients that match a and b. An empty a matches all.
+func both(a, b string) string {
+	switch {
+	case a == "" || a == "all":
+		return b
+	case b == "all":
+		return a
+	}
+	return "{'and', [" + a + ", " + b + "]}"
+}
+
+// writeOwnRules writes the rules of the listeners that have their own ACL file.
+func (w *ruleWriter) writeOwnRules() {
+	for i, l := range w.conf.listeners {
+		if l.policy != nil {
+			w.zone = "{zone, " + quote(w.listenerName(i)) + "}"
+			w.writePolicy(l.policy, l.anonymous && l.identity() == "")
+			w.denyRest("all")
+		}
+	}
+	w.zone = ""
+}
+
+// writeOpenListeners writes the rules for the listeners that have none in mosquitto. Their clients still cannot publish to $SYS or $share.
 func (w *ruleWriter) writeOpenListeners() {
 	for i, l := range w.conf.listeners {
 		if !l.hasRules() {
 			who := "{zone, " + quote(w.listenerName(i)) + "}"
-			w.list(who, "publish", []entry{{allow: true, filter: bridgeState}, {filter: "$SYS/#"}})
+			w.list(who, "publish", []entry{{allow: true, filter: bridgeState}, {filter: "$SYS/#"}, {filter: "$share/#"}})
 			fmt.Fprintf(&w.text, "{allow, %s, pubsub, all}.\n", who)
 		}
 	}
@@ -128,8 +175,9 @@ func (w *ruleWriter) writeUser(name string) {
 		return
 	}
 	if own.clientID != "" {
-		w.write("{'and', ["+who+", {client, "+quote(own.clientID)+"}]}", own)
+		w.write(both(who, "{client, "+quote(own.clientID)+"}"), own)
 	} else {
+		w.writeWithoutPatterns(who, own)
 		w.write(who, w.policy.of(name))
 	}
 	w.denyRest(who)
@@ -171,7 +219,7 @@ func (w *ruleWriter) list(who, action string, list []entry) {
 		if e.allow {
 			verdict = "allow"
 		}
-		fmt.Fprintf(&w.text, "{%s, %s, %s, [%s]}.\n", verdict, who, action, strings.Join(topics, ", "))
+		fmt.Fprintf(&w.text, "{%s, %s, %s, [%s]}.\n", verdict, both(w.zone, who), action, strings.Join(topics, ", "))
 		topics = nil
 	}
 }

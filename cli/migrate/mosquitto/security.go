@@ -28,8 +28,8 @@ func (g *authConfig) join(o authConfig) bool {
 	return true
 }
 
-// security reads the users and access rules. A node has only one set of them, which comes from the first listeners that
-// have any.
+// security reads the users and access rules. A node has only one set of users, which comes from the first listeners that
+// have any. So do the rules, except that a start gives a listener with another ACL file the rules of that file.
 func (r *reader) security() {
 	if r.conf.perListener && r.start == nil {
 		r.changed(inventory.Settings, "per_listener_settings", 1, "becomes zones; a user who has a password must send it on every listener", "")
@@ -38,15 +38,31 @@ func (r *reader) security() {
 	var g authConfig
 	anonymous := false
 	for _, l := range r.conf.listeners {
-		l.conflicting = !g.join(l.authConfig)
-		anonymous = anonymous || !l.conflicting && l.hasRules() && l.anonymous && l.identity() == ""
+		common := l.authConfig
+		hasOwnRules := r.start != nil && g.acl != "" && l.acl != "" && l.acl != g.acl && l.dynsec == ""
+		if hasOwnRules {
+			common.acl = g.acl
+		}
+		if l.conflicting = !g.join(common); hasOwnRules && !l.conflicting {
+			l.policy = newPolicy()
+		}
+		anonymous = anonymous || !l.conflicting && l.policy == nil && l.hasRules() && l.anonymous && l.identity() == ""
 	}
 	if g.hasRules() {
 		r.policy = newPolicy()
 		r.policy.partial = g.unknown
 	}
 	if text, ok := r.readAuthFile(inventory.Rules, g.acl); ok {
-		r.aclFile(g.acl, text)
+		r.aclFile(r.policy, g.acl, text)
+	}
+	for _, l := range r.conf.listeners {
+		if l.policy == nil {
+			continue
+		}
+		if text, ok := r.readAuthFile(inventory.Rules, l.acl); ok {
+			r.aclFile(l.policy, l.acl, text)
+			r.policy.partial = r.policy.partial || l.policy.partial
+		}
 	}
 	if text, ok := r.readAuthFile(inventory.Rules, g.dynsec); ok {
 		if err := r.dynsec(g.dynsec, text); err != nil {
@@ -124,7 +140,7 @@ func (r *reader) resolveAuth() {
 		l.authConfig = authConfig{passwords: s.value("password_file"), acl: s.value("acl_file"), unknown: c.partial}
 		used := l.all("plugin_use")
 		for i, p := range c.plugins {
-			if p.name == "" && (p.owner == nil || p.owner == l) || slices.ContainsFunc(used, func(o *option) bool { return o.value == p.name }) {
+			if p.name == "" && (p.owner == nil || p.owner == cmp.Or(l.origin, l)) || slices.ContainsFunc(used, func(o *option) bool { return o.value == p.name }) {
 				l.addPlugin(plugins[i])
 			}
 		}

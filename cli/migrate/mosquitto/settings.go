@@ -26,14 +26,21 @@ func (r *reader) put(name, key, value string) bool {
 	}
 	if _, err := config.Load(r.table, o); err != nil {
 		// The error is not shown, because it may quote a secret.
+		if place := r.placeAt(name); place != "" && place != r.placeOf(name) { // another listener or bridge has the option too
+			name = place + ": " + name
+		}
 		r.mistake(name, "the value is not valid for "+key, "set that key by hand")
 		return false
 	}
 	r.inv.Settings[key] = value
-	if r.start != nil {
-		r.start.options[key] = name
-	}
+	r.cite(key, name)
 	return true
+}
+
+// turnOn is like put, for a flag that is valid only together with other keys.
+func (r *reader) turnOn(name, key string) {
+	r.inv.Settings[key] = "on"
+	r.cite(key, name)
 }
 
 // set is like put, and adds a row saying that the key is an exact equivalent.
@@ -73,6 +80,7 @@ func (r *reader) limits(zones []string) {
 	}
 	r.set("retain_available", "mqtt.retain_available", onOff(g, "retain_available"))
 	r.set("retained messages of any size", "retainer.max_payload_size", "0")
+	r.set("topics of at most 200 slashes", "mqtt.max_topic_levels", "201")
 	r.set("client IDs of any length", "mqtt.max_clientid_len", "65535")
 	r.set("round-robin shared subscriptions", "broker.shared_subscription_strategy", "round_robin")
 	r.set("sys_interval", "broker.sys_interval", cmp.Or(seconds(g.word("sys_interval")), "10s"))
@@ -94,10 +102,11 @@ func (r *reader) limits(zones []string) {
 		if r.grantsWideFilters() {
 			r.set("acl_file", key+"acl_wide_filters", "on")
 		}
-		r.set("topics without control characters", key+"strict_topics", "on")
+		r.set("texts without control characters", key+"strict_topics", "on")
 		if size := min(r.limit("message_size_limit", 0), packet.MaxRemaining); size > 0 {
 			r.set("message_size_limit", key+"max_payload_size", strconv.Itoa(size))
 		}
+		r.set("max_keepalive", key+"max_keepalive", g.word("max_keepalive"))
 		r.set("max_inflight_messages", key+"max_inflight", strconv.Itoa(inflight))
 		if g.word("max_queued_messages") != "" {
 			r.setApproximate("max_queued_messages", key+"max_mqueue_len", strconv.Itoa(queue),

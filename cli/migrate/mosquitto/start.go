@@ -51,7 +51,7 @@ type Deployment struct {
 // parse returns a reader that has read the configuration, but none of the files that it refers to. d.mu is held.
 func (d *Deployment) parse(table *config.Table) (r *reader, err error) {
 	r = newReader("", table)
-	r.start = &startup{Deployment: d, options: map[string]string{}}
+	r.start = &startup{Deployment: d, places: map[string]string{}}
 	text := ""
 	if d.File != "" {
 		if text, err = r.readConf(d.File); err != nil {
@@ -62,16 +62,43 @@ func (d *Deployment) parse(table *config.Table) (r *reader, err error) {
 	r.conf.finish()
 	if r.conf.localOnly {
 		r.conf.first.port = cmp.Or(d.Port, r.conf.first.port)
-		if hasIPv6Loopback() && r.conf.first.word("socket_domain") == "" {
+		if isOwnAddress(net.IPv6loopback) && r.conf.first.word("socket_domain") == "" {
 			r.conf.listeners = append(r.conf.listeners, &listener{section: r.conf.first.section, port: r.conf.first.port, host: "::1"})
 		}
 	}
 	return r, nil
 }
 
-func hasIPv6Loopback() bool {
-	addresses, _ := net.InterfaceAddrs() // without them, only IPv4 is served
-	return slices.ContainsFunc(addresses, func(a net.Addr) bool { return strings.HasPrefix(a.String(), "::1/") })
+// isOwnAddress reports whether a listener can bind ip.
+func isOwnAddress(ip net.IP) bool {
+	addresses, _ := net.InterfaceAddrs() // without them, only the first address is served
+	return ip.IsLoopback() && ip.To4() != nil || slices.ContainsFunc(addresses, func(a net.Addr) bool { return strings.HasPrefix(a.String(), ip.String()+"/") })
+}
+
+// lookupIP is a variable for tests.
+var lookupIP = net.LookupIP
+
+// addFurtherAddresses adds a listener for each address of a listener's host name but the first, because a listener of a node has only one.
+func (r *reader) addFurtherAddresses() {
+	for _, l := range r.conf.listeners {
+		if l.host == "" || net.ParseIP(l.host) != nil || l.kind() == "" {
+			continue
+		}
+		first, err := net.ResolveTCPAddr("tcp", l.address())
+		if err != nil { // the start reports it
+			continue
+		}
+		all, _ := lookupIP(l.host) // likewise
+		slices.SortFunc(all, func(a, b net.IP) int { return slices.Compare(a.To16(), b.To16()) })
+		for _, ip := range all {
+			further := &listener{section: l.section, port: l.port, host: ip.String(), origin: l}
+			address := further.address()
+			isStated := slices.ContainsFunc(r.conf.listeners, func(o *listener) bool { return o.address() == address })
+			if address != "" && !ip.Equal(first.IP) && !isStated && !ip.IsLinkLocalUnicast() && isOwnAddress(ip) {
+				r.conf.listeners = append(r.conf.listeners, further)
+			}
+		}
+	}
 }
 
 // readConf reads a configuration file. mosquitto reads those before it drops its privileges, so a node may be unable to read one again.
@@ -139,7 +166,7 @@ type startup struct {
 	*Deployment
 	config.Translation
 	own         *config.Config    // the node's variables and flags
-	options     map[string]string // the option that each key comes from
+	places      map[string]string // the file and line that each key comes from
 	dataDir     string
 	hasImported bool // the node no longer needs mosquitto.db
 }
@@ -168,6 +195,7 @@ func (d *Deployment) Prepare(table *config.Table, o config.LoadOptions) (_ confi
 		return o, r.inv, false
 	}
 	d.hadListeners = !r.conf.localOnly
+	r.addFurtherAddresses()
 
 	dir := s.own.String("node.data_dir")
 	if !s.own.IsSet("node.data_dir") {
@@ -273,7 +301,7 @@ func (r *reader) collectSettings() {
 	s, inv := r.start, r.inv
 	s.Mosquitto.HasPasswords = slices.Contains(inv.Plugins, authPlugin)
 	add := func(key, value string, content []byte) {
-		source := cmp.Or(r.placeOf(s.options[key]), "default of mosquitto")
+		source := cmp.Or(s.places[key], "default of mosquitto")
 		s.Settings = append(s.Settings, config.Setting{Key: key, Value: value, Content: content, Origin: config.OriginFile, Source: source, IsLiteral: true})
 	}
 	for _, key := range slices.Sorted(maps.Keys(inv.Settings)) {
@@ -286,8 +314,28 @@ func (r *reader) collectSettings() {
 			add(key, "", inv.Files[key])
 		}
 	}
-	s.options[config.ACLFileKey] = "acl_file"
+	s.places[config.ACLFileKey] = r.placeOf("acl_file")
 	add(config.ACLFileKey, "", []byte(inv.Rules))
+}
+
+// cite records the option that a key comes from.
+func (r *reader) cite(key, name string) {
+	if r.start != nil {
+		r.start.places[key] = r.placeAt(name)
+	}
+}
+
+// placeAt is like placeOf, but takes an option of a listener or bridge only from the one that is being translated.
+func (r *reader) placeAt(name string) string {
+	if scope := scopeOf(name); scope != scopeListener && scope != scopeBridge {
+		return r.placeOf(name)
+	}
+	for _, o := range slices.Backward(r.at) {
+		if o.name == name {
+			return o.place
+		}
+	}
+	return ""
 }
 
 // placeOf returns the file and line of the option or listener that a row names, or "".

@@ -53,7 +53,7 @@ func randomListeners(t *testing.T, d dice) (f files, ports []string) {
 	for range 1 + d.IntN(2) {
 		ipv4, ipv6 := d.pick(" 0.0.0.0", " 127.0.0.1", "\nsocket_domain ipv4"), d.pick(" ::", " ::1", "\nsocket_domain ipv6")
 		families := [][]string{{""}, {ipv4}, {ipv6}, {ipv4, ipv6}}
-		if !hasIPv6Loopback() {
+		if !isOwnAddress(net.IPv6loopback) {
 			families = families[:2]
 		}
 		port := newPort()
@@ -267,7 +267,7 @@ func TestStartKeepsSubscriptionIdentifiers(t *testing.T) {
 }
 
 func TestUpgradeAsksAboutListeners(t *testing.T) {
-	if !hasIPv6Loopback() {
+	if !isOwnAddress(net.IPv6loopback) {
 		testkit.Unavailable(t, "IPv6")
 	}
 	s := newSite(t)

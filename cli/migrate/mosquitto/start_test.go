@@ -3,10 +3,12 @@ package mosquitto
 import (
 	"fmt"
 	"maps"
+	"net"
 	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // load translates a configuration, whose lines are separated by semicolons, as a start in the directory of its files does.
@@ -49,7 +51,10 @@ func TestStartRefuses(t *testing.T) {
 		{"restriction", "include_dir d", files{"d/a.conf": "\nclientid_prefixes a"}, "d/a.conf:2: clientid_prefixes", "clientid_prefixes"},
 		{"check of retained messages", "acl_file acl;check_retain_source true", nil, "mosquitto.conf:2: check_retain_source", "check_retain_source"},
 		{"pre-shared keys", "listener 1;listener 2;psk_hint h", nil, "mosquitto.conf:3: listener 2", "listener_2"},
-		{"files of one listener", "per_listener_settings true;listener 1;acl_file acl;listener 2;acl_file b", files{"b": ""}, "mosquitto.conf:4", "listener_2"},
+		{"files of one listener", "per_listener_settings true;listener 1;password_file passwd;listener 2;password_file b", files{"b": ""}, "mosquitto.conf:4", "listener_2"},
+		{"broken rule of one listener", "per_listener_settings true;listener 1;acl_file acl;listener 2;acl_file rules", files{"rules": "usr a"}, "rules:1", ""},
+		{"PROXY version", "listener 1;enable_proxy_protocol 0", nil, "mosquitto.conf:2: enable_proxy_protocol: expected 1 or 2", "enable_proxy_protocol"},
+		{"first of two values", "listener 1;max_qos 7;listener 2;max_qos 1", nil, "mosquitto.conf:2: max_qos", "etc/mosquitto.conf:2:_max_qos"},
 		{"foreign database", "persistence true", files{"mosquitto.db": "text"}, "mosquitto.db: cannot be read", "database"},
 		{"truncated database", "persistence true", files{"mosquitto.db": sample(t, "2.1.db")[:200]}, "truncated", "database"},
 	} {
@@ -102,6 +107,9 @@ func TestStartTranslates(t *testing.T) {
 			"listener.tcp.external=0.0.0.0:1 listener.tcp.mosquitto2=[::]:1 listener.tcp.mosquitto2.ipv6_only=true"},
 		{"quotes", `listener 1;mount_point "a"`, `listener.tcp.external.mountpoint="a"`},
 		{"no limits", "listener 1;max_connections 0;persistent_client_expiration 999y", "listener.tcp.external.max_connections=1024000 zone.external.session_expiry_interval=0"},
+		{"global limits", "global_max_clients 9;global_max_connections 7;listener 1;max_connections 5;listener 2",
+			"listener.tcp.external.max_connections=5 listener.tcp.port2.max_connections=7"},
+		{"keep-alive", "max_keepalive 60;listener 1;max_qos 1", "zone.external.max_keepalive=60 zone.port1.max_keepalive=60"},
 		{"unused capath", tls + "capath none", "listener.ssl.external=1"},
 		{"capath beside cafile", tls + "cafile pem;capath d;require_certificate true", "listener.ssl.external.fail_if_no_peer_cert=true"},
 		{"connections by default", "", "log.connections=true"},
@@ -133,4 +141,37 @@ func TestStartTakesPasswordsLiterally(t *testing.T) {
 			equal(t, "password", cfg.Secret("bridge.b.password").Reveal(), password)
 		})
 	}
+}
+
+func TestStartCitesTheLineOfEachSetting(t *testing.T) {
+	cfg, err := load(t, "listener 1;certfile pem;keyfile pem;cafile pem;require_certificate true;max_connections 5;listener 2;max_connections 6;"+
+		"connection a;address h;topic x in;topic y in 1;topic z out;keepalive_interval 9;connection b;address h;cleansession true;topic w out", nil)
+	testkit.Must(t, err)
+	sources := map[string]string{}
+	for _, s := range cfg.Translation().Settings {
+		sources[s.Key] = strings.TrimPrefix(s.Source, "etc/mosquitto.conf:")
+	}
+	for key, want := range map[string]string{
+		"listener.ssl.external.certfile": "2", "listener.ssl.external.cacertfile": "4", "listener.ssl.external.fail_if_no_peer_cert": "5",
+		"listener.ssl.external.max_connections": "6", "listener.tcp.external.max_connections": "8",
+		"bridge.a.address": "10", "bridge.a.subscription.1.topic": "11", "bridge.a.subscription.2.qos": "12", "bridge.a.forwards": "13", "bridge.a.keepalive": "14",
+		"bridge.b.drop_offline": "17", "bridge.b.forwards": "18", "bridge.b.keepalive": "default of mosquitto",
+	} {
+		equal(t, key, sources[key], want)
+	}
+}
+
+func TestStartServesEachAddressOfAHostName(t *testing.T) {
+	lookupIP = func(string) ([]net.IP, error) {
+		return []net.IP{net.IPv4(127, 0, 0, 1), net.IPv4(127, 0, 0, 2), net.IPv4(127, 0, 0, 3), net.IPv4(203, 0, 113, 1)}, nil
+	}
+	defer func() { lookupIP = net.LookupIP }()
+	cfg, err := load(t, "per_listener_settings true;listener 1 localhost;allow_anonymous true;plugin mosquitto_acl_file.so;plugin_opt_acl_file acl;listener 1 127.0.0.3", nil)
+	testkit.Must(t, err)
+	var got []string
+	for _, l := range cfg.Listeners() {
+		rules := string(cfg.Translation().Settings[len(cfg.Translation().Settings)-1].Content)
+		got = append(got, fmt.Sprint(l.Address, " ", cfg.Zone(l.Zone).Anonymous == config.AllAnonymous, " ", strings.Contains(rules, "{zone, "+quote(l.Zone))))
+	}
+	equal(t, "addresses, with anonymous access and without rules", got, []string{"localhost:1 true false", "127.0.0.3:1 false true", "127.0.0.2:1 true false"})
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -231,11 +232,13 @@ func (s *dbImporter) policyAt(port uint16) *policy {
 	}
 	var p *policy
 	for _, l := range at {
-		if l.conflicting && l.hasRules() {
+		own := cmp.Or(l.policy, s.policy)
+		switch {
+		case !l.hasRules():
+		case l.conflicting, p != nil && !slices.Equal(p.sources, own.sources):
 			return &policy{partial: true}
-		}
-		if l.hasRules() {
-			p = s.policy
+		default:
+			p = own
 		}
 	}
 	return p

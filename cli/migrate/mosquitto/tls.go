@@ -33,24 +33,29 @@ func (r *reader) listenerTLS(l *listener, key string) bool {
 	has := func(name string) bool { return r.inv.Files[key+name] != nil }
 	if required {
 		r.set("require_certificate", key+".verify", "verify_peer")
-		r.inv.Settings[key+".fail_if_no_peer_cert"] = "on"
+		r.turnOn("require_certificate", key+".fail_if_no_peer_cert")
 	}
-	switch l.identity() {
-	case "cn":
-		r.set("use_identity_as_username", key+".peer_cert_as_username", "cn")
-	case "dn":
-		r.set("use_subject_as_username", key+".peer_cert_as_username", "rfc2253")
-	}
-	if l.identity() != "" && required && has(".cacertfile") {
-		r.inv.Settings[key+".peer_cert_login"] = "on"
-	}
+	r.certificateNames(l, key, required && has(".cacertfile"))
 	crl := l.value("crlfile")
 	if crl != "" && !required {
 		r.left(inventory.Certificates, crl, 1, "the revocation list has no effect without require_certificate", "")
 	} else if crl != "" {
 		r.importPEM(crl, key+".crlfile", readCRL)
+		r.cite(key+".crlfile", "crlfile")
 	}
 	return has(".certfile") && has(".keyfile") && (!required || has(".cacertfile") && (crl == "" || has(".crlfile")))
+}
+
+// certificateNames makes a listener take usernames from certificates, if it does so in mosquitto. A verified one replaces the password.
+func (r *reader) certificateNames(l *listener, key string, isVerified bool) {
+	option, form := "use_identity_as_username", l.identity()
+	if form == "dn" {
+		option, form = "use_subject_as_username", "rfc2253"
+	}
+	r.set(option, key+".peer_cert_as_username", form)
+	if form != "" && isVerified {
+		r.turnOn(option, key+".peer_cert_login")
+	}
 }
 
 // tls translates the TLS options that listeners and bridges share. prefix is the prefix of the option names.
@@ -69,6 +74,7 @@ func (r *reader) tls(s section, prefix, key string) {
 			}
 		}
 		r.importPEM(name, key, read)
+		r.cite(key, prefix+f[0])
 	}
 	version := s.word(prefix + "tls_version")
 	if version != "" && version != "tlsv1.3" {

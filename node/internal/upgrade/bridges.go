@@ -14,6 +14,9 @@ func adviseOnBridgeQueues(a Access) (all []string) {
 		return nil
 	}
 	for _, name := range a.Config.Instances("bridge.$name.address") {
+		if len(a.Config.List("bridge."+name+".forwards")) == 0 { // it only receives, so it has no queue
+			continue
+		}
 		var drops, remedies []string
 		add := func(key, applies, drop, remedy string) {
 			key = "bridge." + name + "." + key

@@ -23,14 +23,18 @@ func checkReassignedOptions(a Access) error {
 		strings.Join(m.Reassigned, ", "), reassignedLoss)
 }
 
-// checkNarrowedListeners prevents the start if a listener of a mosquitto.conf now refuses a whole kind of client that release 0.12.0 served.
+// checkNarrowedListeners prevents the start if a listener of a mosquitto.conf now refuses a whole kind of client that release 0.12.0 served,
+// or opens another address.
 func checkNarrowedListeners(a Access) (err error) {
 	if a.Config.Mosquitto() == nil {
 		return nil
 	}
 	translated := a.Config.TranslatedValues()
+	isTranslated := func(key string) bool {
+		return slices.ContainsFunc(translated, func(v config.Value) bool { return v.Key == key })
+	}
 	ask := func(key, clients string) {
-		if slices.ContainsFunc(translated, func(v config.Value) bool { return v.Key == key }) {
+		if isTranslated(key) {
 			err = errors.Join(err, fmt.Errorf("the listener now refuses %s, as mosquitto does. Set %s=on to confirm that, or off to keep serving them", clients, variableOf(key)))
 		}
 	}
@@ -40,6 +44,16 @@ func checkNarrowedListeners(a Access) (err error) {
 		}
 		if l.RequireUsername && !l.PeerCertLogin && a.Config.Zone(l.Zone).Anonymous == config.AllAnonymous {
 			ask(l.Key()+".require_username", "clients without a username on "+l.Address)
+		}
+		if slices.Contains(a.Config.Mosquitto().FurtherAddresses, l.Key()) && isTranslated(l.Key()) {
+			err = errors.Join(err, fmt.Errorf("a listener with a host name now also serves %[1]s, as in mosquitto. Set %[2]s=%[1]s to confirm that, or off to keep it closed",
+				l.Address, variableOf(l.Key())))
+		}
+	}
+	for _, zone := range a.Config.Zones() {
+		if key := "zone." + zone + ".max_keepalive"; isTranslated(key) && a.Config.Int(key) > 0 {
+			err = errors.Join(err, fmt.Errorf("max_keepalive now refuses MQTT 3 clients with a longer keep-alive or with none, as in mosquitto. "+
+				"Set %s=%d to confirm that, or 0 to keep serving them", variableOf(key), a.Config.Int(key)))
 		}
 	}
 	return err

@@ -81,7 +81,8 @@ func rootCommand(version string, stdout io.Writer, d *mosquitto.Deployment) *cob
 	root := &cobra.Command{
 		Use:   "lacewing",
 		Short: "Run and manage an MQTT broker",
-		Long: `An MQTT broker with its own REST API, those of EMQ 2.3 and EMQ X 3.0, and parts of those of EMQX 4 and 5.
+		Long: `Lacewing is an MQTT broker for MQTT 3.1, 3.1.1 and 5.0, with a web console and a REST API. It runs on
+one machine or as a cluster, and can replace mosquitto, EMQ and EMQX.
 
 Without a command, lacewing runs a node in the foreground. SIGTERM or SIGINT shuts it down
 gracefully, and SIGHUP reloads the ACL file and the certificates. --config also takes a mosquitto.conf.

@@ -14,10 +14,18 @@ type Probe struct {
 	HasUsername, HasPassword     bool // the field is sent even if it is empty
 	// Assume, if not nil, takes the place of the authenticators' decision.
 	Assume *Decision
+	// AssumesPassword asks what would happen if the client knew its password. It calls no external service; see [AccountList].
+	AssumesPassword bool
 	// MayAsk, if not nil, selects the Blocking authenticators that are called. The others count as ignoring the client.
 	MayAsk func(authenticator string) bool
 	// AppliesBansAndQuotas adds the checks whose results are temporary.
 	AppliesBansAndQuotas bool
+}
+
+// An AccountList is an Authenticator that can decide about a client without its password.
+type AccountList interface {
+	// PredictLogin returns the decision that the right password would get. It must not block.
+	PredictLogin(r *ConnectRequest) Decision
 }
 
 // ProbeResult is what would happen to a [Probe]. The fields from Client on are set only if Code is Success.
@@ -65,6 +73,8 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 	switch {
 	case p.Assume != nil:
 		d = *p.Assume
+	case p.AssumesPassword:
+		d, out.Steps = c.traceAccounts(r)
 	case hs.certName && l.options().PeerCertLogin:
 		d = certificateLogin()
 	default:
@@ -105,6 +115,21 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 	ofListener, _ := c.bothZones()
 	out.GuardsUsername = l.e.distrustsUsername(r.Username, 0, c.tenant, ofListener)
 	return out
+}
+
+// traceAccounts is traceAuthenticators for a client that knows its password. An authenticator that is no AccountList is assumed to accept it.
+func (c *Conn) traceAccounts(r *ConnectRequest) (d Decision, steps []LoginStep) {
+	for _, a := range c.l.e.authenticatorsOf(c.zone.load()) {
+		d = Decision{Result: Allow, Why: "assumed to accept the username, without superuser rights or rules from its login"}
+		if list, ok := a.value.a.(AccountList); ok {
+			d = list.PredictLogin(r)
+		}
+		steps = append(steps, LoginStep{Name: a.name, Decision: d})
+		if d.Result != Ignore {
+			break
+		}
+	}
+	return d, steps
 }
 
 // ProbeZone is [ProbeLogin] on a listener that has the named zone and no other options.

@@ -217,7 +217,7 @@ func (c *Conn) fireDisconnected(x ending) {
 // ClientDisconnected hooks, which end leaves to it so that the two events stay in order.
 func (c *Conn) fireConnected() {
 	e := c.l.e
-	c.fireEvent(ClientEvent{Kind: ClientCame})
+	c.fireEvent(ClientEvent{Kind: ClientCame, Login: c.loginFacts()})
 	if hooks := e.hooks.Load().clientConnected; len(hooks) > 0 {
 		info := c.describe()
 		for _, h := range hooks {

@@ -677,15 +677,18 @@ func (k *fanout) closePublication(b *Batch, publisher qos2Packet) {
 // rejected before it has any effect.
 func (b *Batch) cannotPersist(m *Message, en *topicEntry, publisher qos2Packet) bool {
 	store := b.e.durable.store
-	if store == nil || m.QoS == 0 || store.Err() == nil {
-		return false
-	}
-	b.route(en)
-	if !publisher.isPersisted() && (!m.Retain || b.e.retainer.options.Load() == nil) && len(en.links) == 0 && !persistsFor(en.deliveries, en.groups) {
+	if store == nil || m.QoS == 0 || store.Err() == nil || !b.mustPersist(m, en, publisher) {
 		return false
 	}
 	b.e.space.pressed.Store(true)
 	return true
+}
+
+// mustPersist reports whether a message with QoS 1 or 2 is stored before it is acknowledged.
+func (b *Batch) mustPersist(m *Message, en *topicEntry, publisher qos2Packet) bool {
+	b.route(en)
+	isRetained := m.Retain && b.e.retainer.options.Load() != nil
+	return publisher.isPersisted() || isRetained || len(en.links) > 0 || persistsFor(en.deliveries, en.groups)
 }
 
 // persistsFor reports whether a QoS 1 or 2 message for these receivers is stored.

@@ -17,6 +17,34 @@ type ClientEvent struct {
 	Reason string            // for ClientLeft and SessionOver: as in Hooks.ClientDisconnected
 	Text   string            // optional detail from the client, the operating system or the rejecting plugin
 	Topic  string            // the rejected topic or filter
+	Login  LoginFacts        // for ClientCame
+}
+
+// LoginFacts is what access decisions need to know about a login, besides the client's names and address.
+type LoginFacts struct {
+	Zone, Mountpoint           string
+	Superuser                  bool
+	UnverifiedUsername         bool // see ClientInfo
+	FalseLoopback              bool // see ClientInfo
+	FoldUsername, FoldClientID bool // see ClientInfo
+	// IsPartial says that the login also had rules, attributes or a certificate.
+	IsPartial bool
+}
+
+// loginFacts returns the facts of the present login of c.
+func (c *Conn) loginFacts() LoginFacts {
+	l := c.login()
+	return LoginFacts{
+		Zone: c.zone.Load().name, Mountpoint: c.mountpoint, Superuser: l.superuser, UnverifiedUsername: l.hasUnverifiedUsername(c.l.e),
+		FalseLoopback: l.falseLoopback, FoldUsername: l.foldUsername, FoldClientID: l.foldClientID,
+		IsPartial: l.rules != nil || l.attributes != nil || l.cert != nil,
+	}
+}
+
+// ApplyTo adds the facts to the description of a client.
+func (f LoginFacts) ApplyTo(c *ClientInfo) {
+	c.Zone, c.Mountpoint, c.Superuser, c.UnverifiedUsername = f.Zone, f.Mountpoint, f.Superuser, f.UnverifiedUsername
+	c.FalseLoopback, c.FoldUsername, c.FoldClientID = f.FalseLoopback, f.FoldUsername, f.FoldClientID
 }
 
 // ClientEventKind is the type of a [ClientEvent].

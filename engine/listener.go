@@ -138,6 +138,13 @@ type listenerTable struct {
 	m  map[listenerKey]*Listener
 }
 
+// Listener returns the listener with a protocol and a name, or nil.
+func (e *Engine) Listener(protocol, name string) *Listener {
+	e.listeners.mu.Lock()
+	defer e.listeners.mu.Unlock()
+	return e.listeners.m[listenerKey{protocol, name}]
+}
+
 // hasListener reports whether the options of any listener match. The table's lock is a leaf.
 func (e *Engine) hasListener(matches func(*ListenerOptions) bool) bool {
 	e.listeners.mu.Lock()

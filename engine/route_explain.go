@@ -38,6 +38,7 @@ func (f Fate) Gets() bool { return f >= FateSent && f <= FateReplaces || f == Fa
 // Reach predicts who would receive a message on one node; see [Engine.Foresee].
 type Reach struct {
 	StoreFault bool // rejected: it must be persisted, and the store is full or failing
+	Held       bool // not acknowledged for now: it must be persisted, and the store waits for its quorum
 	LinkFull   bool // rejected: the queue for a receiving node is full
 	Retained   bool // it would set or clear the topic's retained message
 	// NotRetained names the limit that keeps it from being retained, or is empty. With QoS 1 or 2 it is then rejected.
@@ -82,6 +83,7 @@ func (e *Engine) Foresee(m *Message, size int, crossed bool, to, peer string) (r
 		en = b.lookupCrossed(b.name)
 	}
 	r.StoreFault, r.LinkFull = b.cannotPersist(m, en, qos2Packet{}), b.refusalOfLinks(m, en)
+	r.Held = m.QoS > 0 && e.IsHolding() && b.mustPersist(m, en, qos2Packet{})
 	if r.Retained = m.Retain && e.retainer.options.Load() != nil; r.Retained {
 		r.NotRetained = string(e.retainer.foresee(m, size))
 	}

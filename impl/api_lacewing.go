@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/getkin/kin-openapi/openapi3"
@@ -197,6 +198,9 @@ func describeViolation(err error) string {
 		what = ": " + se.Reason
 		if se.SchemaField == "format" && se.Schema.Format == "date-time" { // the reason would quote a regular expression
 			what = ": it must be a time such as 2026-12-26T08:00:00Z; in a URL, write + as %2B"
+		}
+		if se.SchemaField == "maximum" { // the reason would use an exponent
+			what = ": it must be at most " + strconv.FormatFloat(*se.Schema.Max, 'f', -1, 64)
 		}
 		if at := se.JSONPointer(); len(at) > 0 {
 			what = fmt.Sprintf(" at %v%s", at, what)

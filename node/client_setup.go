@@ -15,7 +15,7 @@ import (
 func (n controlled) Endpoints() (rows []api.Endpoint) {
 	cfg, closed, hasPlugin := n.Config(), n.gate.Has(gate.PluginMissing) || n.plugins.Strict(), n.engine.HasLogins()
 	for _, l := range n.listeners.Endpoints() {
-		row := api.Endpoint{Node: n.name, Name: l.Name, Address: l.Address, Zone: l.Zone, NoPlugin: !hasPlugin}
+		row := api.Endpoint{Node: n.name, Name: l.Name, Address: l.Address, Path: l.Path, Zone: l.Zone, NoPlugin: !hasPlugin}
 		row.Anonymous = !closed && !l.RequiresCert && cfg.Zone(l.Zone).Anonymous.IsOpen(hasPlugin)
 		if info := l.Engine.Info(); !hasPlugin && !info.PeerCertLogin {
 			row.ClientsWithoutLogin = info.CurrentConnections

@@ -4621,7 +4621,7 @@ components:
         disk_copies: {type: integer, format: int64, description: 'Bytes of the copies that the node stores for other nodes, in addition to disk_used.'}
         disk_free: {type: integer, format: int64}
         sync_time: {type: number, format: double, description: 'Recent duration of a disk sync, in milliseconds.'}
-        state: {type: string, description: '`serving`, `tiebreaker`, `degraded`, `isolated`, `draining`, `closed`, `waiting` or `retired`. Absent if the node is down.'}
+        state: {type: string, description: '`serving`, `tiebreaker`, `degraded`, `isolated`, `draining`, `closed`, `waiting` or `retired`. A node is `isolated` as soon as it lacks its quorum, even while it is still ready. Absent if the node is down.'}
         draining: {type: boolean, description: Whether the node is moving its clients to other nodes.}
         drained: {type: boolean, description: 'Whether the drain is complete, so that the node can leave.'}
         left: {type: integer, format: int64, description: Number of sessions and messages that remain to be moved.}
@@ -4721,6 +4721,7 @@ components:
         node: {type: string}
         name: {type: string, example: 'mqtt:tcp external'}
         address: {type: string, example: '0.0.0.0:1883'}
+        path: {type: string, description: The URL path of a WebSocket listener., example: /mqtt, x-go-type-skip-optional-pointer: true}
         zone: {type: string, example: external}
         anonymous: {type: boolean, description: Whether a client on another machine can connect without a password or a certificate.}
         no_plugin:
@@ -5346,6 +5347,7 @@ components:
         password: {type: string, format: password, description: 'Omit it to test a client that has no password. If that login is refused, the topic is still tested for the username.'}
         topic: {type: string, description: A topic or filter to check against the access rules.}
         address: {type: string, description: "The client's IP address, for rules that depend on it. The default is 127.0.0.1."}
+        listener: {type: string, description: 'The listener that the client uses. The default is one with the zone `external` and no other settings.', example: 'mqtt:tcp external'}
 
     LoginTested:
       type: object

@@ -1527,6 +1527,7 @@ components:
         password: {type: string, format: password, description: 'Omit it to test a client that has no password. If that login is refused, the topic is still tested for the username.'}
         topic: {type: string, description: A topic or filter to check against the access rules.}
         address: {type: string, description: "The client's IP address, for rules that depend on it.", default: 127.0.0.1}
+        listener: {type: string, description: 'The listener that the client uses. The default is one with the zone `external` and no other settings.', example: 'mqtt:tcp external'}
 
     LoginTested:
       type: object

@@ -12,13 +12,13 @@ import (
 )
 
 func (s *session) authCommand() *cobra.Command {
-	var clientID, user, topic, address string
+	var clientID, user, topic, address, listener string
 	test := leaf("test", "Test a client's login and its access to a topic", func(cmd *cobra.Command, _ []string) error {
 		in := nodeapi.TestLoginJSONRequestBody{ClientId: clientID}
 		for flag, to := range map[string]struct {
 			value *string
 			field **string
-		}{"user": {&user, &in.Username}, "topic": {&topic, &in.Topic}, "address": {&address, &in.Address}} {
+		}{"user": {&user, &in.Username}, "topic": {&topic, &in.Topic}, "address": {&address, &in.Address}, "listener": {&listener, &in.Listener}} {
 			if cmd.Flags().Changed(flag) {
 				*to.field = to.value
 			}
@@ -38,6 +38,7 @@ func (s *session) authCommand() *cobra.Command {
 	f.StringVar(&clientID, "client", "", "client `ID`")
 	f.StringVar(&topic, "topic", "", "`TOPIC` name or filter to test for publishing and subscribing")
 	f.StringVar(&address, "address", "", "`IP` address of the client")
+	f.StringVar(&listener, "listener", "", "`NAME` of the client's listener, such as 'mqtt:tcp external'")
 	f.StringVar(&s.where.User, "admin", "", "admin user for --url, as `NAME[:PASSWORD]` (in this command, --user is the MQTT username)")
 	return group("auth", "Test the authentication of MQTT clients", test)
 }

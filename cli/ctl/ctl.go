@@ -92,6 +92,7 @@ variable LACEWING_PASSWORD, or from a prompt.`,
 	c.SetHelpCommand(help)
 	c.AddCommand(help)
 	addLongHelp(c)
+	groupByTask(c)
 	return c
 }
 

@@ -35,3 +35,26 @@ func addLongHelp(root *cobra.Command) {
 		c.Example = strings.TrimRight(examples.String(), "\n")
 	}
 }
+
+// tasks are the groups of commands in the help, in the order in which a new user needs them.
+var tasks = []struct{ title, commands string }{
+	{"First steps", "status users acl clients publish alerts checklist backup restore help"},
+	{"Find out what happens", "events explain trace topics top history health log audit vm"},
+	{"Control access", "auth banned admins apikeys certificates tenants"},
+	{"Manage sessions and messages", "sessions subscriptions retainer delayed streams store"},
+	{"Change the configuration", "config reload listeners plugins export diff apply schema"},
+	{"Connect other systems", "bridges webhook rules sinks schemas validations luahook dev"},
+	{"Run a cluster", "cluster"},
+	{"For users of EMQ", "alarms broker clientid routes"},
+}
+
+// groupByTask puts the commands of root into the groups of tasks.
+func groupByTask(root *cobra.Command) {
+	for _, task := range tasks {
+		root.AddGroup(&cobra.Group{ID: task.title, Title: task.title + ":"})
+		for name := range strings.FieldsSeq(task.commands) {
+			c, _, _ := root.Find([]string{name}) // a test finds a command that is left out
+			c.GroupID = task.title
+		}
+	}
+}

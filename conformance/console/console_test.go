@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -253,41 +254,49 @@ const (
 
 func TestConsole(t *testing.T) {
 	t.Parallel()
-	browser, script := programs(t)
+	programs(t)
 	remote, hook := remoteBroker(t), endpoint(t)
 	nodes := cluster(t)
-
-	ctx, cancel := context.WithTimeout(t.Context(), 12*testkit.Timeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, script, "browser.mjs", browser, loadBalancer(t, nodes), remote, hook)
-	cmd.Stderr = t.Output()
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	steps := 0
-	for lines := bufio.NewScanner(out); lines.Scan(); steps++ {
-		var step struct{ Name, Error string }
-		if err := json.Unmarshal(lines.Bytes(), &step); err != nil {
-			t.Fatalf("browser.mjs printed %q", lines.Text())
-		}
-		t.Run(step.Name, func(t *testing.T) {
-			if step.Error != "" {
-				t.Error(step.Error)
-			}
-		})
-		switch step.Name {
+	steps := runSteps(t, []string{"browser.mjs", loadBalancer(t, nodes), remote, hook}, func(step string) {
+		switch step {
 		case lastStepWithoutClients:
 			people(t, nodes)
 			valve(t, nodes[2])
 		case stepThatRecords:
 			publishReadings(t, nodes[0])
 		}
+	})
+	if steps < 40 {
+		t.Errorf("browser.mjs ended after %d steps", steps)
 	}
-	if err := cmd.Wait(); err != nil && !t.Failed() || steps < 40 {
-		t.Errorf("browser.mjs: %v after %d steps", err, steps)
+}
+
+// runSteps runs a script with the browser and its other arguments, reports each step as a subtest, and then calls after with its name.
+// It returns the number of steps.
+func runSteps(t *testing.T, args []string, after func(step string)) (steps int) {
+	t.Helper()
+	browser, script := programs(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 12*testkit.Timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, script, slices.Insert(args, 1, browser)...)
+	cmd.Stderr = t.Output()
+	out, err := cmd.StdoutPipe()
+	testkit.Must(t, err)
+	testkit.Must(t, cmd.Start())
+	for lines := bufio.NewScanner(out); lines.Scan(); steps++ {
+		var step struct{ Name, Error string }
+		if err := json.Unmarshal(lines.Bytes(), &step); err != nil {
+			t.Fatalf("%s printed %q", args[0], lines.Text())
+		}
+		t.Run(step.Name, func(t *testing.T) {
+			if step.Error != "" {
+				t.Error(step.Error)
+			}
+		})
+		after(step.Name)
 	}
+	if err := cmd.Wait(); err != nil && !t.Failed() {
+		t.Errorf("%s: %v after %d steps", args[0], err, steps)
+	}
+	return steps
 }

@@ -3,8 +3,6 @@
 package console
 
 import (
-	"context"
-	"os/exec"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -14,7 +12,7 @@ import (
 
 func TestDelivery(t *testing.T) {
 	t.Parallel()
-	browser, script := programs(t)
+	programs(t)
 	url := endpoint(t)
 	n := nodetest.Run(t, node.Options{Settings: map[string]string{
 		"cluster.listen": "off", "plugins.loaded": "management,dashboard,web_hook", "stream.readings.filters": "readings/#",
@@ -22,11 +20,5 @@ func TestDelivery(t *testing.T) {
 		"sink.archive.type": "http", "sink.archive.url": url, "sink.down.type": "http", "sink.down.url": "http://" + testkit.Address(t),
 	}})
 	testkit.Must(t, n.Store().CreateUser(t.Context(), "ada", "a password", ""))
-
-	ctx, cancel := context.WithTimeout(t.Context(), 12*testkit.Timeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, script, "delivery.mjs", browser, loadBalancer(t, []*node.Node{n}))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("delivery.mjs: %v\n%s", err, out)
-	}
+	runSteps(t, []string{"run.mjs", loadBalancer(t, []*node.Node{n}), "delivery"}, func(string) {})
 }

@@ -1,4 +1,5 @@
 // Actions on clients (kick, ban, end session), applied to a selection or to every match of a search.
+import { checkMissingPrefix } from './access/names'
 import { unwrap, lacewing, ApiError, type Schemas } from './api'
 import { ask } from './feedback'
 import { count, moment, plain } from './format'
@@ -10,6 +11,9 @@ export type Found = Pick<Schemas['ClientAction'], 'client_ids' | 'q' | 'state' |
 
 /** Makes a search match anywhere in a name, unless it has a wildcard or names a field. The API matches prefixes. */
 export const anywhere = (text: string) => (!text ? undefined : /\*|^(id:|user[:=]|address:)/.test(text) ? text : '*' + text)
+
+/** Returns the search for a client ID such as user:7, which would otherwise name a field. It returns nothing for other texts. */
+export const asClientID = (text: string) => (/^(user[:=]|address:)/.test(text) ? `id:${text}` : undefined)
 
 /** Returns the address of the clients that have exactly this username. */
 export const clientsOf = (username: string) => to('clients', '', { q: `user=${username}` })
@@ -62,7 +66,8 @@ export const addBan = (type: BanType = 'client_id', value = '') =>
 			const [old] = (await unwrap(lacewing.GET('/bans', { params: { query: { type: type as BanType, value } } }))).items
 			const end = endOf(seconds)
 			const isLonger = old && end && (!old.until || new Date(old.until) > end)
-			return isLonger && t.bans.shortens(old.until ? moment(old.until) : t.access.never, plain(old.reason) || '–')
+			if (isLonger) return t.bans.shortens(old.until ? moment(old.until) : t.access.never, plain(old.reason) || '–')
+			return (type === 'username' || type === 'client_id') && checkMissingPrefix(type, value)
 		},
 		async run({ type, value, seconds, reason, disconnect }) {
 			const body = { type: type as BanType, value, until: endOf(seconds)?.toISOString(), reason: reason || undefined, disconnect: disconnect === 'true' }

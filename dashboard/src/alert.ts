@@ -40,11 +40,19 @@ const commandPages: [RegExp, string][] = [
 	[/^(bridges|webhook) list/, 'Bridges & web hooks'],
 	[/^listeners restart/, 'Listeners'],
 	[/^top/, 'Disk and memory'],
+	[/^plugins list/, 'Plugins'],
+	[/^sinks show/, 'Sinks'],
+	[/^streams list/, 'Streams'],
+	[/^reload certificates/, 'Certificates'],
+	[/^acl (import|rollback)/, 'Access rules'],
 ]
 
-/** Returns the message of an alert with local times, and with a page in place of each command that is quoted or ends the message. */
-export const messageOf = ({ message }: Alert) =>
-	withLocalTimes(message).replace(/(run)?(?::? "lacewing ctl ([^"]+)"|: lacewing ctl ([^;,()]+?)(?=\)?\.?$))/g, (text, run?: string, quoted?: string, last?: string) => {
+/** Returns the message of an alert with local times, and with pages in place of commands. */
+export const messageOf = ({ message }: Alert) => withPages(withLocalTimes(message))
+
+/** Replaces each command that is quoted or ends a message of the broker with its page, if it has one. */
+export const withPages = (message: string) =>
+	message.replace('with the dead-letters commands of lacewing ctl', 'on the page Dead letters').replace(/(run)?(?::? "lacewing ctl ([^"]+)"|(?::|(?<= with)) lacewing ctl ([^;,()]+?)(?=\)?\.?$))/g, (text, run?: string, quoted?: string, last?: string) => {
 		const page = commandPages.find(([command]) => command.test(quoted ?? last!))?.[1]
 		return page ? `${run ? 'use' : ''} the page ${page}` : text
 	})

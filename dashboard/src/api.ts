@@ -6,7 +6,7 @@ import { ref } from 'vue'
 import type { components, paths as Lacewing } from './gen/lacewing'
 import type { paths as Node } from './gen/node'
 import type { paths as V3 } from './gen/v3'
-import { showWarnings } from './feedback'
+import { isUnreachable, showWarnings } from './feedback'
 import { quoteNumbers, sentence } from './format'
 import { expire, token } from './login'
 import { t } from './texts'
@@ -101,9 +101,11 @@ export async function unwrap<T>(call: Promise<Answer<T>>): Promise<T> {
 		answer = await call
 	} catch (error) {
 		if ((error as Error).name === 'AbortError') throw error
+		isUnreachable.value = true
 		throw new ApiError(0, t.common.no_answer)
 	}
 	const { data, error, response } = answer
+	isUnreachable.value = [502, 504].includes(response.status) // from a proxy
 	if (response.ok) return data as T
 	const message = typeof error === 'string' ? error.trim() : (error as { message?: string } | undefined)?.message
 	const isStale = (error as Schemas['Failure'] | undefined)?.code === 'stale_version'
@@ -122,6 +124,7 @@ export function warningsOf(response: Response): string[] {
 export function describe(status: number, message?: string): string {
 	if (status === 412) return t.common.changed_elsewhere
 	if (!message || message.startsWith('<')) return t.common.http_error(status) // a proxy's error page
+	if (/^context deadline exceeded$/i.test(message)) return t.common.timed_out
 	return Object.hasOwn(t.common.errors, message) ? t.common.errors[message]! : sentence(message.replace(/^update: /gm, '')) // the source of a rejected setting
 }
 

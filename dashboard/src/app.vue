@@ -10,7 +10,7 @@ import Empty from './ui/Empty.vue'
 const loginError = ref('') // the error that keeps the login from being verified
 
 // The node replaces a token that is past half its lifetime, so an active user stays logged in. The response also
-// carries the user's current role.
+// carries the user's current role, which decides the buttons that the pages show.
 async function renew() {
 	if (!token.value || (document.hidden && login.value)) return
 	try {
@@ -26,7 +26,7 @@ async function renew() {
 let timer: ReturnType<typeof setInterval>
 onMounted(() => {
 	renew()
-	timer = setInterval(renew, 60_000)
+	timer = setInterval(renew, 10_000)
 })
 onUnmounted(() => clearInterval(timer))
 watch(token, () => !login.value && renew()) // another tab has shared its login

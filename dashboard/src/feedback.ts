@@ -33,6 +33,9 @@ export function ask<Name extends string>(q: Question<Name>): Promise<boolean> {
 	return new Promise((close) => (question.value = { ...(q as Question<string>), close }))
 }
 
+/** Whether the last request has not reached a node, so that what the page shows may be out of date. */
+export const isUnreachable = ref(false)
+
 export const toast = ref({ text: '', bad: false })
 let timer: ReturnType<typeof setTimeout> | undefined
 

@@ -6,10 +6,11 @@ const whole = new Intl.NumberFormat(locale, { maximumFractionDigits: 0 })
 const fine = new Intl.NumberFormat(locale, { maximumFractionDigits: 1 })
 const precise = new Intl.NumberFormat(locale, { maximumFractionDigits: 3, maximumSignificantDigits: 3, roundingPriority: 'morePrecision' })
 const scientific = new Intl.NumberFormat(locale, { notation: 'scientific' })
-const time = new Intl.DateTimeFormat(locale, { timeStyle: 'medium' })
-const exact = new Intl.DateTimeFormat(locale, { hour: '2-digit', minute: '2-digit', second: '2-digit', fractionalSecondDigits: 3 })
+const hourCycle = 'h23' // in all languages, as on the axes of charts
+const time = new Intl.DateTimeFormat(locale, { timeStyle: 'medium', hourCycle })
+const exact = new Intl.DateTimeFormat(locale, { hour: '2-digit', minute: '2-digit', second: '2-digit', fractionalSecondDigits: 3, hourCycle })
 const day = new Intl.DateTimeFormat(locale, { month: 'short', day: 'numeric' })
-const date = new Intl.DateTimeFormat(locale, { dateStyle: 'medium', timeStyle: 'medium' })
+const date = new Intl.DateTimeFormat(locale, { dateStyle: 'medium', timeStyle: 'medium', hourCycle })
 
 const unit = (name: string, maximumFractionDigits = 0) => new Intl.NumberFormat(locale, { style: 'unit', unit: name, unitDisplay: 'short', maximumFractionDigits })
 const units = { day: unit('day'), hour: unit('hour'), minute: unit('minute'), second: unit('second'), ms: unit('millisecond', 2) }

@@ -110,7 +110,9 @@ function packet(type: Packet, flags: number, head: number[], body: Uint8Array = 
 export class Client {
 	private socket: WebSocket
 	private rest = new Uint8Array()
-	private next = 1
+	private lastID = 0
+	private lastPing = 0
+	private lastPong = 0
 	private waiting = new Map<number, { done: (code: number, reasonString: string) => void; failed: (fault: Error) => void }>()
 	private timers: ReturnType<typeof setInterval>[] = []
 	private over = false
@@ -137,13 +139,16 @@ export class Client {
 	subscribe = (filter: string, qos: number) => this.request((id) => packet(Packet.Subscribe, 2, [...two(id), ...this.none, ...field(filter), qos]))
 	unsubscribe = (filter: string) => this.request((id) => packet(Packet.Unsubscribe, 2, [...two(id), ...this.none, ...field(filter)]))
 
-	/** Publishes a message. For QoS 1 it waits for the acknowledgment and returns its reason code. */
+	/** Publishes a message, and waits until the broker has processed it. For QoS 1 it returns the reason code of the acknowledgment. */
 	async publish({ topic, payload, qos, retain }: Message): Promise<number> {
 		const form = (id: number[]) => packet(Packet.Publish, (qos << 1) | Number(retain), [...field(topic), ...id, ...this.none], payload)
 		if (qos) return this.request((id) => form(two(id)))
 		this.send(form([]))
-		return 0
+		return this.ping() // a broker that rejects the packet closes the connection instead of answering
 	}
+
+	// PINGRESP has no packet identifier, so the pings are counted downwards from -1.
+	private ping = () => this.request(() => packet(Packet.PingReq, 0, []), --this.lastPing)
 
 	close() {
 		if (this.over) return
@@ -156,9 +161,7 @@ export class Client {
 		this.socket.send(data)
 	}
 
-	private request(form: (id: number) => Uint8Array<ArrayBuffer>): Promise<number> {
-		const id = this.next
-		this.next = (id % 65535) + 1
+	private request(form: (id: number) => Uint8Array<ArrayBuffer>, id = (this.lastID = (this.lastID % 65535) + 1)): Promise<number> {
 		return new Promise((resolve, reject) => {
 			const timer = setTimeout(() => answer.failed(new Ended()), timeout)
 			const settle = () => (clearTimeout(timer), this.waiting.delete(id))
@@ -215,7 +218,7 @@ export class Client {
 				const reasonString = five && p.left ? p.reason() : ''
 				if (code) return this.end(new Ended(code, reasonString))
 				this.timers.forEach(clearTimeout)
-				this.timers = [setInterval(() => this.send(packet(Packet.PingReq, 0, [])), keepAlive * 900)]
+				this.timers = [setInterval(() => this.ping().catch(() => this.end(new Ended())), keepAlive * 900)]
 				return this.ready()
 			}
 			case Packet.Publish: {
@@ -238,6 +241,8 @@ export class Client {
 				const reasonString = five ? p.reason() : ''
 				return answer?.done(p.left ? p.byte() : 0, reasonString)
 			}
+			case Packet.PingResp:
+				return this.waiting.get(--this.lastPong)?.done(0, '')
 			case Packet.Disconnect:
 				return this.end(new Ended(p.left ? p.byte() : 0, p.left ? p.reason() : ''))
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+	"unique"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -144,6 +145,9 @@ func (l *eventLog) happened(ev engine.ClientEvent) {
 		return
 	case engine.ClientCame:
 		e.kind = api.EventKindConnected
+		if len(ev.Login.Mountpoint) <= maxReasonLen { // it can contain the client's names
+			e.login = unique.Make(ev.Login)
+		}
 	case engine.LoginRefused:
 		e.kind, e.reason = api.EventKindRefusedLogin, withDetail(ev.Code.String(), ev.Text)
 		ev.Client.Username = maskToken(ev.Client.Username)

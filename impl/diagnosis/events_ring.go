@@ -5,7 +5,9 @@ import (
 	"hash/maphash"
 	"net/netip"
 	"sync"
+	"unique"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
@@ -20,6 +22,7 @@ type event struct {
 	id, user  string // user is "" for a client without a username
 	reason    string
 	topic     string
+	login     unique.Handle[engine.LoginFacts] // of the latest occurrence of a login; zero if it is not known
 }
 
 // Maximum lengths in bytes of the strings that clients control.

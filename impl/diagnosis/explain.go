@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
-	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
 // Each part of a message's path is explained by the node where it happens. The publisher's node explains the steps up
@@ -128,7 +126,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 	if q.Publisher != nil {
 		query, isFound := publishQuery{Question: q}, from != ""
 		if !isFound {
-			query.LastLogin = m.lastLogin(ctx, *q.Publisher)
+			from = m.nodeOfLastLogin(ctx, *q.Publisher)
 		}
 		from = cmp.Or(from, to, m.o.Node)
 		if to != "" && to != from {
@@ -326,52 +324,24 @@ func (m *Monitor) explainForwarding(w *messagePath, from, to string, remote *mes
 type publishQuery struct {
 	Question api.Question
 	Message  probe
-	// LastLogin is the event of the latest login of a publisher that has no session, or nil.
-	LastLogin *api.Event `json:",omitempty"`
 }
 
-// predictPublisher returns a predictor for the publisher. isLogin reports whether it is based on a login that has taken place.
-func (m *Monitor) predictPublisher(q publishQuery) (p *engine.Predictor, isLogin bool) {
-	e, id, username := m.o.Engine, *q.Question.Publisher, q.Question.Username
-	if p = e.PredictSession(id); p != nil {
-		_, connected := e.Client(id)
-		if c, _ := p.Client(); connected || username == nil || c.HasUsername && c.Username == *username {
-			return p, true
-		}
-	}
-	c, missing := engine.ClientInfo{ClientID: id, Zone: engine.DefaultZoneName}, engine.FactUsername|engine.FactAddress|engine.FactLogin
-	if last := q.LastLogin; last != nil && (username == nil || *username == conv.Deref(last.Username)) {
-		username, isLogin, missing = last.Username, true, missing&^engine.FactUsername
-		if peer, err := netip.ParseAddrPort(conv.Deref(last.Address)); err == nil {
-			c.Peer, missing = peer, missing&^engine.FactAddress
-		}
-	}
-	if username != nil {
-		c.Username, c.HasUsername, missing = *username, true, missing&^engine.FactUsername
-	}
-	if tenant := tenantname.Prefix(id); e.HasTenant(tenant) {
-		c.Tenant, c.Mountpoint = tenant, topic.TenantPrefix+tenant+"/"
-	}
-	return e.PredictClient(c, missing), isLogin
-}
-
-// ownPublish explains the steps up to routing for a publisher on this node.
-func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath, _ error) {
-	w = messagePath{Sure: true, Message: p.Message}
-	e, id := m.o.Engine, *p.Question.Publisher
-	predictor, isLogin := m.predictPublisher(p)
+// explainPublish explains the steps up to routing for one login of the publisher.
+func (m *Monitor) explainPublish(ctx context.Context, msg probe, predictor *engine.Predictor, isLogin bool) (w messagePath) {
+	w = messagePath{Sure: true, Message: msg}
 	c, _ := predictor.Client()
+	e, id := m.o.Engine, c.ClientID
 	if delay := topic.DelayLen(w.Message.Topic); c.Tenant != "" { // accept the stored name, as other commands do
 		w.Message.Topic = w.Message.Topic[:delay] + strings.TrimPrefix(w.Message.Topic[delay:], c.Mountpoint)
 	}
 	m.login(ctx, &w, &c, isLogin)
 	if w.Ended {
-		return w, nil
+		return w
 	}
 	z, _ := e.Zone(c.Zone)
 	m.limits(&w, &c, &z)
 	if w.Ended {
-		return w, nil
+		return w
 	}
 	w.Message.From = id
 	w.Message.Topic = e.MountTopic(c.Mountpoint, w.Message.Topic)
@@ -380,11 +350,11 @@ func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath
 	}
 	m.mayPublish(&w, predictor, w.Message.Topic)
 	if w.Ended {
-		return w, nil
+		return w
 	}
 	m.hooks(&w, predictor)
 	if w.Ended {
-		return w, nil
+		return w
 	}
 	w.Reach, _ = m.ownReach(ctx, w.Message)
 	switch {
@@ -392,9 +362,12 @@ func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath
 		_, fault := e.StoreStats()
 		advice := "free disk space; QoS 0 messages are not affected"
 		if errors.Is(fault, engine.ErrNoQuorum) {
-			advice = "start the nodes that are down, or repair the network between them: lacewing ctl cluster status"
+			advice = quorumAdvice
 		}
 		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "the message must be persisted, but the store is rejecting writes: %v", fault).Advice = &advice
+	case w.Reach.Held:
+		w.step(m, api.StepStageQueue, api.StepOutcomeUnsure, id, "the node has no quorum, so it does not acknowledge the message; unless the quorum returns soon, the publisher is disconnected").Advice =
+			new(quorumAdvice)
 	case w.Reach.LinkFull:
 		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "the queue for a node that needs the message is full (cluster.link.max_queue_bytes)")
 	case w.Reach.NotRetained != "" && w.Message.QoS > 0:
@@ -411,8 +384,10 @@ func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath
 	if !w.Ended {
 		m.explainRules(&w)
 	}
-	return w, nil
+	return w
 }
+
+const quorumAdvice = "start the nodes that are down, or repair the network between them: lacewing ctl cluster status"
 
 // login explains whether the publisher is connected, or could connect.
 func (m *Monitor) login(ctx context.Context, w *messagePath, c *engine.ClientInfo, isLogin bool) {

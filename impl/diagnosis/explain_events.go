@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
@@ -23,13 +22,12 @@ func (m *Monitor) eventsOf(ctx context.Context, id string, kind api.EventKind) (
 	return all
 }
 
-// lastLogin returns the event of a client's latest login, or nil if there is none or its username was shortened.
-func (m *Monitor) lastLogin(ctx context.Context, id string) *api.Event {
-	all := m.eventsOf(ctx, id, api.EventKindConnected)
-	if len(all) == 0 || strings.HasSuffix(conv.Deref(all[0].Username), "…") {
-		return nil
+// nodeOfLastLogin returns the node that has recorded a client's latest login, or "".
+func (m *Monitor) nodeOfLastLogin(ctx context.Context, id string) string {
+	if all := m.eventsOf(ctx, id, api.EventKindConnected); len(all) > 0 {
+		return all[0].Node
 	}
-	return &all[0]
+	return ""
 }
 
 // refusedSubscription returns the client's latest rejected subscription that matches a topic, or else its latest one, or nil.

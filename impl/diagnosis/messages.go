@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,7 +23,7 @@ const askMessages admin.Query[messagesQuestion, messagesAnswer] = "messages"
 const (
 	maxMessageWatches = 16      // filters watched at once; each adds a topic match to every message
 	watchedMessages   = 100     // messages kept per filter on each node
-	watchedPerSecond  = 50      // messages captured per filter and second on each node
+	watchedPerSecond  = 50      // messages captured per filter and second on each node, besides the newest
 	watchedPayload    = 8 << 10 // bytes kept of each payload
 )
 
@@ -41,13 +40,28 @@ type messageWatch struct {
 	idle   *time.Timer // ends the watch
 
 	seen      atomic.Int64 // matching messages, including those that were not captured
-	fullUntil atomic.Int64 // Unix second in which no more messages are captured, so that a flood takes no lock
+	fullUntil atomic.Int64 // Unix second in which no more messages are captured, so that a flood waits for no lock
 
 	mu       sync.Mutex
 	ring     [watchedMessages]api.StoredMessage
 	kept     int64
 	second   int64 // Unix time
 	inSecond int   // messages captured in that second
+
+	// newest is the last message, if it was not captured. A reader gets it, so that a burst does not seem to end early.
+	newest messageCopy
+}
+
+// messageCopy holds a message in buffers that are reused.
+type messageCopy struct {
+	row         api.StoredMessage // without its texts; At is zero if there is no message
+	topic, from []byte
+}
+
+func (c *messageCopy) set(m *engine.Message, now time.Time) {
+	c.topic, c.from = append(c.topic[:0], m.Topic...), append(c.from[:0], m.From...)
+	payload := append(c.row.Payload[:0], m.Payload[:min(len(m.Payload), watchedPayload)]...)
+	c.row = api.StoredMessage{Payload: payload, Size: len(m.Payload), Qos: int(m.QoS), Retain: m.Retain, At: now.UTC()}
 }
 
 // watchPosition is how far a reader has got in one node's watch.
@@ -148,11 +162,11 @@ func (w *messageWatch) capture(m *engine.Message) {
 	now := time.Now()
 	if w.fullUntil.Load() == now.Unix() {
 		w.seen.Add(1)
+		if w.mu.TryLock() { // whoever has the lock almost always has an equally new message
+			w.newest.set(m, now)
+			w.mu.Unlock()
+		}
 		return
-	}
-	row := api.StoredMessage{
-		Topic: strings.Clone(m.Topic), Payload: append([]byte{}, m.Payload[:min(len(m.Payload), watchedPayload)]...), Size: len(m.Payload),
-		Qos: int(m.QoS), Retain: m.Retain, From: conv.NonZero(strings.Clone(m.From)), At: now.UTC(),
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -162,9 +176,21 @@ func (w *messageWatch) capture(m *engine.Message) {
 	if w.inSecond++; w.inSecond >= watchedPerSecond {
 		w.fullUntil.Store(w.second)
 	}
+	w.newest.set(m, now)
+	w.keepNewest()
+	w.seen.Add(1)
+}
+
+// keepNewest moves the newest message, if there is one, to the ring. w.mu is held.
+func (w *messageWatch) keepNewest() {
+	row := w.newest.row
+	if row.At.IsZero() {
+		return
+	}
+	row.Topic, row.From, row.Payload = string(w.newest.topic), conv.NonZero(string(w.newest.from)), append([]byte{}, row.Payload...)
 	w.ring[w.kept%watchedMessages] = row
 	w.kept++
-	w.seen.Add(1)
+	w.newest.row.At = time.Time{}
 }
 
 // since returns the messages that were captured after a position.
@@ -174,6 +200,7 @@ func (w *messageWatch) since(after watchPosition) (out messagesAnswer) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.keepNewest()
 	out.At = watchPosition{w.id, w.seen.Load(), w.kept}
 	for i := max(0, after.Kept, w.kept-watchedMessages); i < w.kept; i++ {
 		out.Items = append(out.Items, w.ring[i%watchedMessages])

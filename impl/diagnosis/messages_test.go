@@ -39,11 +39,15 @@ func TestMessageWatch(t *testing.T) {
 
 		for range 3 { // a flood is sampled, overflows the ring, and is counted exactly
 			time.Sleep(time.Second)
-			publish("plant/7", 500, 1)
+			publish("plant/7", 499, 1)
+			publish("plant/newest", 1, 1)
 		}
 		flood := w.since(first.At)
-		if len(flood.Items) != watchedMessages || flood.Missed != 1500-watchedMessages || flood.At.Kept != 1+3*watchedPerSecond {
+		if len(flood.Items) != watchedMessages || flood.Missed != 1500-watchedMessages || flood.At.Kept != 2+3*watchedPerSecond {
 			t.Errorf("after a flood: got %d messages, %d missed, %d captured", len(flood.Items), flood.Missed, flood.At.Kept)
+		}
+		if last := flood.Items[len(flood.Items)-1]; last.Topic != "plant/newest" {
+			t.Errorf("the sample of a flood ends with %s, want the newest message", last.Topic)
 		}
 		if again := w.since(flood.At); len(again.Items) != 0 || again.Missed != 0 {
 			t.Errorf("without new messages: got %+v", again)

@@ -13,6 +13,7 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
 
 // askState is the query for the state of one node.
@@ -70,6 +71,12 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (nodeReport, error) {
 		return s, nil // the node is not in a cluster
 	}
 	s.Note = c.Note
+	switch {
+	case m.o.Engine.IsHolding():
+		s.NoQuorum = "the node has no quorum: it delays acknowledgments, and may reject persistent clients"
+	case len(c.Members) > 1 && !m.cluster.Store.HasLeader():
+		s.NoQuorum = "the node has no leader: it rejects changes, and may reject persistent clients"
+	}
 	s.addReplication(c.Replication)
 	if d := c.Drain; d != nil {
 		s.Draining, s.Drained, s.Left = new(true), new(d.Done), new(int64(d.Sessions+d.Messages+d.Delayed))
@@ -116,6 +123,10 @@ func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
 	var hosted []nodeapi.Home
 	for _, of := range reply {
 		of.Value.Self = of.Node == m.o.Node
+		// Readiness waits out a disturbance, for the sake of load balancers. The list shows what clients experience.
+		if why := of.Value.NoQuorum; why != "" && conv.Deref(of.Value.State) == string(gate.Serving) {
+			of.Value.State, of.Value.Note = new(string(gate.Isolated)), &why
+		}
 		out.Items = append(out.Items, of.Value.NodeState)
 		hosted = append(hosted, of.Value.Hosted...)
 	}

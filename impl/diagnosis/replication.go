@@ -11,6 +11,8 @@ type nodeReport struct {
 	Hosted       []nodeapi.Home `json:"hosted,omitempty"` // the homes that the node serves
 	AboutToDrain bool           `json:"about_to_drain,omitempty"`
 	StoreLimit   int64          `json:"store_limit,omitempty"` // the store.max_bytes in effect
+	// NoQuorum says what a node that is still ready does with its clients while it lacks a quorum.
+	NoQuorum string `json:"no_quorum,omitempty"`
 }
 
 // addReplication adds a node's own view of replication to its report.

@@ -1,4 +1,5 @@
-// Whether rows arrive, and what the web hook posts.
+// Whether rows arrive, and what the web hook posts. The node's file has a web hook, a stream, the sink archive, which rejects the word
+// "poison", and the sink down, which is unreachable.
 import { same } from '../session.mjs'
 
 export default async function ({ page, main, dialog, step, go, button, link, field, row, see, submit, answer, publish, until, inspect, logIn, request, call, write }) {

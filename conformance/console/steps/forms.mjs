@@ -110,7 +110,8 @@ export default async function ({ page, main, dialog, address, step, go, button, 
 		await field('message.publish: Topic filter').fill('')
 		await field('message.publish: Topic filter').pressSequentially('alarms/#, alarms/fire\nb, ')
 		await picture('web hook filters')
-		await save()
+		await button('Save').click()
+		await answer('Save') // the web hook will post more
 		same(Object.values(await overrides(rule)).map((text) => JSON.parse(text).topic), ['alarms/#', 'b'], 'filters with a covered one and a trailing comma')
 	})
 

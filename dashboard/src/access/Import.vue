@@ -1,6 +1,7 @@
 <script setup lang="ts">
 // Imports device users from a file, with progress and errors by line.
 import { computed, ref, shallowRef, useId, watch } from 'vue'
+import { withPages } from '../alert'
 import { lacewing, unwrap, type ApiError, type Schemas } from '../api'
 import { useTask } from '../feedback'
 import { count, plain, sentence } from '../format'
@@ -78,7 +79,7 @@ const cancel = () => run(async () => void (job.value = await unwrap(lacewing.DEL
 		<Notice v-else-if="job?.state === 'checked'" tone="good">{{ d.checked(count(job.total), count(job.replacing), count(job.skipped)) }}</Notice>
 		<Notice v-else-if="job?.state === 'done'" tone="good">{{ d.imported(count(job.stored), count(job.replacing), count(job.skipped)) }}</Notice>
 		<Notice v-else-if="job" :tone="job.error ? 'critical' : 'warning'">{{ job.error ? sentence(job.error) : '' }} {{ d.stopped(count(job.stored), count(job.total)) }}</Notice>
-		<Notice v-for="warning in job?.warnings" :key="warning" tone="warning">{{ sentence(warning) }}</Notice>
+		<Notice v-for="warning in job?.warnings" :key="warning" tone="warning">{{ sentence(withPages(warning)) }}</Notice>
 		<Notice v-if="error" tone="critical">{{ error }}</Notice>
 		<div v-if="faults?.errors.length" class="card">
 			<Table :label="d.errors" :columns="[{ id: 'line', head: d.line, text: (e) => String(e.line) }, { id: 'message', head: t.connectors.error, text: (e) => plain(e.message), wraps: true }]" :rows="faults.errors" :by="(e) => e.line + e.message" limited />

@@ -6,6 +6,7 @@ import { plain } from '../format'
 import { can, enter, login } from '../login'
 import { fetchSettings } from '../settings/entries'
 import { t } from '../texts'
+import { checkSpaces } from './names'
 
 /** Says what is wrong with a new password of an admin user. The APIs accept shorter ones, as EMQ does. */
 export const checkAdminPassword = (password: string) => [...password].length < 8 && t.login.too_short
@@ -62,6 +63,7 @@ export const setDevicePassword = (kind: Schemas['DeviceUserKind'], name: string)
 			password: { label: t.login.fresh, type: 'secret', required: true, blame: /password/i },
 			disconnect: { label: t.devices.disconnect, hint: t.devices.disconnect_hint, type: 'flag', value: 'true' },
 		},
+		warn: async ({ password }) => checkSpaces(password),
 		async run({ password, disconnect }) {
 			await unwrap(lacewing.PUT('/device_users', { params: { query: { kind } }, body: { name, password, disconnect: disconnect === 'true' } }))
 			return t.access.password_set

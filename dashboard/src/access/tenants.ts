@@ -70,7 +70,7 @@ const specOf = (q: Quotas): Schemas['TenantSpec'] => ({
 	max_sessions: Number(q.max_sessions),
 	max_subscriptions: Number(q.max_subscriptions),
 	max_storage: /^0+\s*[a-z]*$/i.test(q.max_storage) ? '0' : wholeSize(q.max_storage),
-	publish_limit: Number(q.burst) ? `${Number(q.publish_limit)},${Number(q.burst)}` : q.publish_limit.replace('/', ','),
+	publish_limit: Number(q.burst) ? `${Number(q.publish_limit)},${Number(q.burst)}` : q.publish_limit.replace(/\/\s*(?=[a-z])/i, '/1').replace('/', ','),
 	when_full: q.when_full as Tenant['when_full'],
 	zone: q.zone,
 })

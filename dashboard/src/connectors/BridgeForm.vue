@@ -4,7 +4,7 @@ import { computed, ref, shallowRef, watch } from 'vue'
 import { ifMatch, lacewing, unwrap, type Schemas } from '../api'
 import { runningNodes } from '../cluster'
 import { useDraftOf } from '../drafts'
-import { useTask } from '../feedback'
+import { showWarnings, useTask } from '../feedback'
 import { sentence } from '../format'
 import { can } from '../login'
 import { poll } from '../poll'
@@ -67,6 +67,7 @@ const save = () =>
 		else base = await unwrap(lacewing.POST('/bridges', { body: { name: name.value, settings: settings() } }))
 		markSaved()
 		emit('saved', base)
+		if (!values.value.forwards?.trim() && !values.value.subscriptions?.trim()) showWarnings([c.no_topics])
 		if (route.value.view === 'bridge') proceed(to('bridge', name.value)) // the user may have gone elsewhere meanwhile
 		return t.common.saved
 	})

@@ -24,7 +24,11 @@ const columns = all.filter(({ id }) => (props.brief ? id !== 'address' && id !==
 
 <template>
 	<Table :label="label" :columns="columns" :rows="rows" :by="(r) => r.kind + r.name" :none="none" :icon="icon">
-		<template #state="{ row }"><Badge :tone="tones[row.state]" :title="row.state === 'away' && row.error ? plain(row.error) : undefined">{{ c.states[row.state] }}</Badge></template>
+		<template #state="{ row }">
+			<Badge :tone="tones[row.state]" :title="row.state === 'away' && row.error ? plain(row.error) : undefined">{{ c.states[row.state] }}</Badge>
+			<p v-if="row.dead_letters" class="warning small phone">{{ c.tabs.dead_letters }}: {{ count(row.dead_letters) }}</p>
+			<p v-if="row.dropped" class="warning small phone">{{ c.dropped }}: {{ count(row.dropped) }}</p>
+		</template>
 		<template #dead="{ row }">
 			<a v-if="row.dead_letters" class="warning" :href="pageOf(row, 'dead_letters')"><Icon name="warning" /> {{ count(row.dead_letters) }}</a>
 			<span v-else class="quiet">0</span>

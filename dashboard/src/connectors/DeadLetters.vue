@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // The messages that a connector could not deliver, with the reason. They can be queued again or deleted.
 import { computed, ref, shallowRef } from 'vue'
-import { lacewing, unwrap, type Schemas } from '../api'
+import { lacewing, unwrap, type ApiError, type Schemas } from '../api'
 import { ask, attempt } from '../feedback'
 import { count, fromBase64, moment, plain } from '../format'
 import { poll } from '../poll'
@@ -30,7 +30,9 @@ const opened = shallowRef<Letter>()
 
 async function apply(action: 'retry' | 'delete', letter?: Letter) {
 	const body = letter ? { ids: [letter.id] } : { all: true }
-	const done = await unwrap(lacewing.POST(`/connectors/{kind}/{name}/dead_letters/${action}`, { params: { path }, body }))
+	const done = await unwrap(lacewing.POST(`/connectors/{kind}/{name}/dead_letters/${action}`, { params: { path }, body })).catch((fault: ApiError) => {
+		throw letter && fault.status === 404 ? new Error(t.common.errors.not_found) : fault // the message has only the letter's ID
+	})
 	hasRetried.value = action === 'retry'
 	if (!letter) cursors.value = []
 	await refresh()

@@ -16,13 +16,13 @@ const schemes: Record<string, string> = { 'mqtt:tcp': 'mqtt', 'mqtt:ssl': 'mqtts
 
 // The browser has reached the cluster under the page's host name, so that name stands in for a wildcard address.
 const addresses = computed(() =>
-	(cluster().setup.data.value?.endpoints ?? []).flatMap(({ node, name, address, zone, anonymous: open, no_plugin }) => {
+	(cluster().setup.data.value?.endpoints ?? []).flatMap(({ node, name, address, path = '', zone, anonymous: open, no_plugin }) => {
 		const scheme = schemes[name.split(' ')[0]!]
 		if (!scheme || node !== runningNodes()[0] || zone === 'internal') return []
 		const { host: bound, port, wildcard, local } = parseAddress(address)
 		const host = wildcard ? location.hostname : bound
 		const anonymous = open || (no_plugin && ['localhost', '127.0.0.1', '[::1]'].includes(host))
-		return { scheme, host, port, local, anonymous, url: `${scheme}://${host}:${port}${scheme.startsWith('ws') ? '/mqtt' : ''}` }
+		return { scheme, host, port, local, anonymous, url: `${scheme}://${host}:${port}${path}` }
 	}),
 )
 const options = computed(() => {

@@ -12,7 +12,9 @@ import Table, { type Column } from '../ui/Table.vue'
 type Node = Schemas['NodeState']
 defineSlots<{ actions?(props: { row: Node }): unknown }>()
 const c = t.cluster
-const { data } = cluster().nodes
+const { data, error } = cluster().nodes
+// Without a response, only the names of the nodes are still known.
+const rows = computed(() => data.value?.items.map((n): Node => (error.value ? { node: n.node, self: n.self, running: false, tiebreaker: n.tiebreaker } : n)))
 const alone = computed(() => data.value?.items.length === 1)
 
 function role(n: Node): string {
@@ -23,6 +25,7 @@ function role(n: Node): string {
 }
 
 function replication({ node, running }: Node): { tone?: Tone; text: string } {
+	if (error.value) return { text: '–' }
 	const homes = data.value?.replication?.homes.filter((home) => home.owner === node) ?? []
 	const home = homes.find((h) => h.state !== 'serving') ?? homes[0]
 	if (home && home.state !== 'serving') return { tone: home.state === 'down' ? 'critical' : 'warning', text: c.home_states[home.state] }
@@ -46,9 +49,10 @@ const columns: Column<Node>[] = [
 </script>
 
 <template>
-	<Table :label="t.menu.nodes" :columns="columns" :rows="data?.items" :by="(n) => n.node">
+	<Table :label="t.menu.nodes" :columns="columns" :rows="rows" :by="(n) => n.node">
 		<template #state="{ row }">
-			<Badge v-if="!row.running" tone="critical">{{ c.down_node }}</Badge>
+			<Badge v-if="error" tone="off">{{ c.unknown }}</Badge>
+			<Badge v-else-if="!row.running" tone="critical">{{ c.down_node }}</Badge>
 			<Badge v-else-if="row.disk_fault" tone="critical">{{ c.disk_fault }}</Badge>
 			<Badge v-else-if="row.draining" tone="warning">{{ row.drained ? c.drained : c.draining }}</Badge>
 			<Badge v-else-if="row.state && c.limited_states[row.state]" :tone="row.state === 'degraded' ? 'warning' : 'critical'">{{ c.limited_states[row.state] }}</Badge>
@@ -61,6 +65,6 @@ const columns: Column<Node>[] = [
 			<span v-else class="quiet">{{ replication(row).text }}</span>
 		</template>
 		<template #processor="{ row }">{{ share(row.processor) }}<Meter :share="row.processor" :warn="(row.processor ?? 0) > 0.8" /></template>
-		<template v-if="$slots.actions" #actions="{ row }"><slot name="actions" :row="row" /></template>
+		<template v-if="$slots.actions && !error" #actions="{ row }"><slot name="actions" :row="row" /></template>
 	</Table>
 </template>

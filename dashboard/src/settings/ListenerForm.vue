@@ -103,9 +103,13 @@ const save = () =>
 		return confirmAndApply(change, l.saved(title.value), { title: l.save_title(title.value, where.value) })
 	})
 
+// Turning a listener off replaces its address, so only the browser can offer it again.
+const lastAddressKey = `lacewing.address ${location.pathname} ${node} ${existing}`
+
 const turnOff = () =>
 	run(() => {
 		const change = { set: { [keyOf(existing, 'address')]: 'off' } }
+		localStorage.setItem(lastAddressKey, saved.address!)
 		return confirmAndApply(change, l.turned_off(title.value), { title: l.off_title(title.value, where.value), action: l.turn_off, text: l.off_means(saved.address!) })
 	})
 
@@ -114,7 +118,7 @@ async function turnOn() {
 	let warned: Change | undefined // a change that needs a second question
 	await ask({
 		...question,
-		fields: { address: { label: t.fields.address!, value: fileAddress.value, hint: l.address_about, required: true, mono: true, check: (text) => text.trim() === 'off' && l.address_about } },
+		fields: { address: { label: t.fields.address!, value: fileAddress.value ?? localStorage.getItem(lastAddressKey) ?? '', hint: l.address_about, required: true, mono: true, check: (text) => text.trim() === 'off' && l.address_about } },
 		async run({ address }) {
 			// Unsetting lets each node return to the address in its own file.
 			const key = keyOf(existing, 'address')

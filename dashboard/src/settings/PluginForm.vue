@@ -39,7 +39,8 @@ let etags: Values = {}
 // A user who writes a query has a schema of their own, which EMQ's other sample queries would not match.
 const dropsSamples = computed(() => !props.running && Object.entries(values.value).some(([key, value]) => value !== '' && /\.auth_(query|cmd|req)$/.test(key)))
 const isSample = ({ key, origin }: Setting) => origin === 'default' && /\.(super|acl)_(query|cmd|req|req\.method)$/.test(key)
-const entries = computed(() => settings.value!.filter(({ key }) => !props.hidden?.test(key)).map((s): Entry => (dropsSamples.value && isSample(s) ? { ...entryOf(s), default: '' } : entryOf(s))))
+const isOwnAPI = ({ key, origin }: Setting) => origin === 'default' && key === 'web.hook.api.url' && !props.running // EMQ's default is the broker's own port
+const entries = computed(() => settings.value!.filter(({ key }) => !props.hidden?.test(key)).map((s): Entry => ((dropsSamples.value && isSample(s)) || isOwnAPI(s) ? { ...entryOf(s), default: '' } : entryOf(s))))
 
 const valuesOf = (all: Setting[]): Values => Object.fromEntries(all.filter((s) => s.origin !== 'default').map((s) => [s.key, written(s)]))
 

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // The global search for pages, clients and topics. Ctrl+K, Cmd+K or / opens it.
 import { computed, nextTick, onMounted, onUnmounted, ref, shallowRef, useTemplateRef, watch } from 'vue'
-import { anywhere } from '../actions'
+import { anywhere, asClientID } from '../actions'
 import { lacewing, unwrap } from '../api'
 import { to } from '../route'
 import { t } from '../texts'
@@ -21,14 +21,16 @@ const active = ref(0)
 
 async function search(text: string, signal: AbortSignal): Promise<Result[]> {
 	const under = text.includes('/') ? text.slice(0, text.lastIndexOf('/')) : undefined
-	const [clients, levels, busy] = await Promise.all([
-		unwrap(lacewing.GET('/clients', { params: { query: { q: anywhere(text), limit: perKind } }, signal })),
+	const findClients = async (q?: string) => (q ? (await unwrap(lacewing.GET('/clients', { params: { query: { q, limit: perKind } }, signal }))).items : [])
+	const [byID, clients, levels, busy] = await Promise.all([
+		findClients(asClientID(text)),
+		findClients(anywhere(text)),
 		unwrap(lacewing.GET('/topics', { params: { query: { under, limit: 500 } }, signal })),
 		unwrap(lacewing.GET('/top/topics', { params: { query: { limit: 500 } }, signal })),
 	])
 	const topics = new Set([...levels.items, ...busy.items].map(({ topic }) => topic).filter((topic) => !hasWildcard(topic) && topic.toLowerCase().includes(text.toLowerCase())))
 	return [
-		...clients.items.map(({ client_id }): Result => ({ icon: 'cable', text: client_id, kind: t.menu.client, href: to('client', client_id), untrusted: true })),
+		...[...byID, ...clients].map(({ client_id }): Result => ({ icon: 'cable', text: client_id, kind: t.menu.client, href: to('client', client_id), untrusted: true })),
 		...[...topics].slice(0, perKind).map((topic): Result => ({ icon: 'tree', text: topic, kind: t.topics.topic, href: to('topics', topic), untrusted: true })),
 	]
 }

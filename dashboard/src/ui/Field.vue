@@ -45,7 +45,7 @@ const hasLines = model.value.includes('\n') // an input element would remove the
 const measure = computed(() => (props.type === 'duration' || props.type === 'bytesize' ? (props.type as Measure) : undefined))
 const amount = ref('')
 const unit = ref(props.type === 'duration' ? 's' : 'MB')
-const joined = () => (/\d/.test(amount.value) ? amount.value.trim() + unit.value : amount.value.trim()) // a word such as auto has no unit
+const joined = () => amount.value.trim() + (/\d\.?\s*$/.test(amount.value) ? unit.value : '') // auto needs no unit, and 1MB has one
 watch(
 	model,
 	(text) => {

@@ -36,7 +36,19 @@ const { data, error } = poll((signal) => unwrap(lacewing.GET('/audit', { params:
 const exportAll = () => attempt(async () => void (await download(lacewing.GET('/audit/export', { params: { query: query() }, parseAs: 'blob' }), 'audit.jsonl')))
 
 const tones = { ok: 'good', failed: 'warning', denied: 'critical', unknown: 'off' } as const
-const words = ({ action }: Entry) => action.charAt(0).toUpperCase() + action.slice(1).replaceAll('_', ' ')
+/** The operations whose names do not say what a user has done. */
+const actionNames = new Map([
+	['put_common_access', 'save the access rules for all clients'],
+	['delete_common_access', 'delete the access rules for all clients'],
+	['put_user_access', 'save the access rules of a user'],
+	['delete_user_access', 'delete the access rules of a user'],
+	['act_on_clients', 'kick, ban or delete clients'],
+	['act_on_connector', 'start or stop a connector'],
+])
+function words({ action, target }: Entry) {
+	const text = actionNames.get(action) ?? action.replace(/^put_/, 'save_').replaceAll('_', ' ')
+	return target?.startsWith('dry run of') ? `Dry run: ${text}` : text.charAt(0).toUpperCase() + text.slice(1)
+}
 const columns: Column<Entry>[] = [
 	{ id: 'time', head: t.events.at, text: (e) => moment(e.time), from: 'm' },
 	{ id: 'actor', head: a.actor, name: (e) => e.actor },

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // Connected and offline clients, searched and sorted by the server, with bulk actions.
 import { computed, ref, watch } from 'vue'
-import { act, anywhere, type Action } from '../actions'
+import { act, anywhere, asClientID, type Action } from '../actions'
 import { unwrap, lacewing, type Schemas } from '../api'
 import { count } from '../format'
 import { can } from '../login'
@@ -82,7 +82,10 @@ async function start(action: Action) {
 				:none="filtered ? t.clients.no_match : t.clients.none_yet"
 				@update:sort="sort = $event as Schemas['ClientOrder']"
 			>
-				<template #empty><a v-if="!filtered" class="button primary" :href="to('start')">{{ t.start.connect }}</a></template>
+				<template #empty>
+					<a v-if="!filtered" class="button primary" :href="to('start')">{{ t.start.connect }}</a>
+					<button v-else-if="asClientID(q)" type="button" @click="q = asClientID(q)!">{{ t.clients.as_client_id }}</button>
+				</template>
 			</Clients>
 			<Pager v-model="cursors" :size="size" :page="data" />
 		</Card>

@@ -16,6 +16,7 @@ const l = t.lists
 const name = route.value.id
 const kind = parameter<Schemas['DeviceUserKind']>('kind', 'username', ['client_id'])
 const { data, error, refresh } = poll(async (signal) => (await unwrap(lacewing.GET('/device_users', { params: { query: { kind: kind.value, name } }, signal }))).items[0] ?? null, 15, [kind])
+const ban = poll(async (signal) => (await unwrap(lacewing.GET('/bans', { params: { query: { type: kind.value, value: name } }, signal }))).items[0], 15, [kind]).data
 
 function setSuperuser(superuser: boolean) {
 	const action = superuser ? l.promote : l.demote
@@ -36,7 +37,10 @@ function setSuperuser(superuser: boolean) {
 
 <template>
 	<Page :name="name" parent="devices" :error="error">
-		<template #status><Badge v-if="data?.superuser" tone="warning">{{ l.superuser }}</Badge></template>
+		<template #status>
+			<Badge v-if="data?.superuser" tone="warning">{{ l.superuser }}</Badge>
+			<a v-if="ban" :href="to('bans', '', { q: name })"><Badge tone="critical">{{ t.devices.banned }}</Badge></a>
+		</template>
 		<template #actions>
 			<a v-if="can('viewer')" class="button" :href="kind === 'username' ? clientsOf(name) : to('client', name)">{{ kind === 'username' ? t.events.clients : t.now.next.client }}</a>
 			<button v-if="data && can('admin')" type="button" @click="setSuperuser(!data.superuser)">{{ data.superuser ? l.demote : l.promote }}</button>

@@ -2,6 +2,7 @@
 // The passwords that the broker stores for MQTT clients, by username or by client ID.
 import { computed, reactive, ref, watch } from 'vue'
 import Import from '../access/Import.vue'
+import { checkLeftoverSessions, checkSpaces, checkTenantPrefix } from '../access/names'
 import { replaceDefaultPassword, setDevicePassword } from '../access/password'
 import { withPending } from '../actions'
 import { download, lacewing, orNull, unwrap, type Schemas } from '../api'
@@ -67,9 +68,9 @@ async function add() {
 		action: t.common.add,
 		danger: loads && connected > 0,
 		fields: { name: { label: t.access.kinds[kind.value], required: true, mono: true, trims: true, blame: /exists|name/ }, password: { label: t.login.password, type: 'secret', required: true, blame: /password/i } },
-		async warn({ name }) {
-			const rules = await rulesOf(name)
-			return rules && d.has_rules(rules)
+		async warn({ name, password }) {
+			const [rules, ...hints] = await Promise.all([rulesOf(name), checkLeftoverSessions(kind.value, name), checkTenantPrefix(name)])
+			return [rules && d.has_rules(rules), ...hints, checkSpaces(password)].filter(Boolean).join(' ')
 		},
 		async run(body) {
 			await unwrap(lacewing.POST('/device_users', { params: params(), body }))
@@ -88,7 +89,7 @@ async function removeUsers(names: string[], subject: string, means: string) {
 	const hint = `${d.sessions_lost(count(trial.sessions ?? 0), count(trial.messages ?? 0))} ${uncounted}`.trim()
 	await ask({
 		title: t.access.delete_title(subject),
-		text: means,
+		text: `${means} ${d.retained_stay}`,
 		action: t.common.delete,
 		danger: true,
 		fields: { endSessions: { label: d.end_sessions, hint, type: 'flag', value: 'true' } },

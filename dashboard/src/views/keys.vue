@@ -79,8 +79,8 @@ const columns: Column<Key>[] = [
 	{ id: 'id', head: a.app_id, name: (k) => k.id },
 	{ id: 'name', head: t.common.name, text: (k) => plain(k.name), from: 'm' },
 	{ id: 'role', head: t.roles.title, wraps: true },
-	{ id: 'enabled', head: t.clients.state, from: 'm' },
-	{ id: 'expires', head: a.until, text: (k) => (k.expires ? moment(k.expires) : a.never), wraps: true },
+	{ id: 'enabled', head: t.clients.state },
+	{ id: 'expires', head: a.until, text: (k) => (k.expires ? moment(k.expires) : a.never), wraps: true, from: 'm' },
 ]
 </script>
 

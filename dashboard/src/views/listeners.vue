@@ -2,7 +2,7 @@
 // The listeners of the cluster, each with its nodes. MQTT listeners can be stopped and started, and link to their form.
 import { computed } from 'vue'
 import { unwrap, lacewing, v3 } from '../api'
-import { runningNodes } from '../cluster'
+import { cluster, runningNodes } from '../cluster'
 import { count, plain, sentence } from '../format'
 import { can } from '../login'
 import NodeSelect from '../parts/NodeSelect.vue'
@@ -22,8 +22,9 @@ const l = t.listeners
 // Stopped listeners come first, because they need attention.
 const states = {
 	stopped: { order: 0, tone: 'critical', text: l.shut },
-	running: { order: 1, tone: 'good', text: l.open },
-	off: { order: 2, tone: 'off', text: t.listener.off },
+	refusing: { order: 1, tone: 'warning', text: l.refusing },
+	running: { order: 2, tone: 'good', text: l.open },
+	off: { order: 3, tone: 'off', text: t.listener.off },
 } as const
 /** A listener on one node. */
 interface Use {
@@ -66,12 +67,19 @@ const turnedOff = computed(() =>
 	}),
 )
 
+/** Marks an open listener for clients whose node does not admit them. */
+function withNodeState(use: Use): Use {
+	const node = cluster().nodes.data.value?.items.find(({ node }) => node === use.node)
+	const refuses = node?.draining || ['closed', 'waiting', 'retired'].includes(node?.state ?? '')
+	return use.state === 'running' && refuses && !use.protocol.startsWith('http') ? { ...use, state: 'refusing' } : use
+}
+
 const only = parameter('node', '')
 const rows = computed(() => {
 	if (!data.value) return undefined
 	const compare = (a: Use, b: Use) => states[a.state].order - states[b.state].order || a.node.localeCompare(b.node)
 	const byName = new Map<string, Use[]>()
-	for (const use of data.value.concat(turnedOff.value).filter(({ node }) => !only.value || node === only.value).sort(compare)) {
+	for (const use of data.value.map(withNodeState).concat(turnedOff.value).filter(({ node }) => !only.value || node === only.value).sort(compare)) {
 		const name = use.name ?? use.protocol
 		byName.set(name, [...(byName.get(name) ?? []), use])
 	}
@@ -79,7 +87,7 @@ const rows = computed(() => {
 })
 
 const distinct = <T,>(values: T[]) => [...new Set(values)]
-const nodesIn = ({ uses }: Row, state: Use['state']) => distinct(uses.filter((use) => use.state === state).map(({ node }) => node))
+const nodesIn = ({ uses }: Row, ...wanted: Use['state'][]) => distinct(uses.filter((use) => wanted.includes(use.state)).map(({ node }) => node))
 const statesOf = (row: Row) => distinct(row.uses.map(({ state }) => state)).map((state) => ({ ...states[state], nodes: nodesIn(row, state).join(', ') }))
 const addressesOf = ({ uses }: Row) => distinct(uses.map(({ address }) => address).filter(Boolean))
 const causesOf = ({ uses }: Row) => distinct(uses.flatMap((use) => use.error ?? []))
@@ -102,7 +110,7 @@ const start = (row: Row) =>
 		return l.opened(plain(row.name))
 	})
 function stop(row: Row) {
-	const nodes = nodesIn(row, 'running')
+	const nodes = nodesIn(row, 'running', 'refusing')
 	const hasChoice = nodes.length > 1
 	return ask({
 		title: l.close_title(plain(row.name), hasChoice ? l.one_node : plain(nodes[0]!)),
@@ -147,7 +155,7 @@ const columns: Column<Row>[] = [
 				<template #clients="{ row }"><Badge v-if="isFull(row)" tone="critical">{{ total(row, 'clients') }}</Badge><template v-else>{{ total(row, 'clients') }}</template></template>
 				<template v-if="can('operator')" #actions="{ row }">
 					<div class="listener-actions">
-						<button v-if="row.uses[0]!.name && nodesIn(row, 'running').length" type="button" class="plain" @click="stop(row)">{{ l.close }}</button>
+						<button v-if="row.uses[0]!.name && nodesIn(row, 'running', 'refusing').length" type="button" class="plain" @click="stop(row)">{{ l.close }}</button>
 						<button v-if="nodesIn(row, 'stopped').length" type="button" class="plain" @click="start(row)">{{ l.reopen }}</button>
 						<a v-if="can('admin') && formOf(row)" class="button plain" :href="formOf(row)">{{ t.common.edit }}</a>
 					</div>

@@ -3,7 +3,7 @@
 // connection, a user whose role allows it publishes through the REST API.
 import { onUnmounted, reactive, ref, shallowRef } from 'vue'
 import { lacewing, unwrap } from '../api'
-import { plain } from '../format'
+import { plain, sentence } from '../format'
 import { can, token } from '../login'
 import { Client, type Ended, type Message, type Version } from '../mqtt'
 import { route } from '../route'
@@ -99,16 +99,17 @@ const unsubscribe = (filter: string) =>
 		filters.value = filters.value.filter((other) => other.filter !== filter)
 		return ''
 	})
-/** Throws if the access rules drop a message. Only MQTT 5 with QoS 1 tells the client itself. */
-async function checkAccess({ topic, qos, retain }: { topic: string; qos: number; retain: boolean }) {
-	const { steps } = await unwrap(lacewing.POST('/explain', { body: { topic, qos, retain, publisher: own.client } })).catch(() => ({ steps: [] }))
+/** Throws if the access rules, a limit or a plugin drop a message. Only MQTT 5 with QoS 1 tells the client itself. */
+async function checkAccepted({ topic, qos, retain, payload }: Message) {
+	const { steps } = await unwrap(lacewing.POST('/explain', { body: { topic, qos, retain, size: payload.length, publisher: own.client } })).catch(() => ({ steps: [] }))
 	const isConnected = steps[0]?.outcome === 'passes' // otherwise the broker knows this client by another ID
-	const denial = steps.find(({ stage, outcome }) => stage === 'publish_rules' && outcome === 'ends')
-	if (isConnected && denial) throw new Error(m.denied_by(plain(denial.rule ?? '')))
+	const denial = steps.find(({ stage, outcome }) => ['limits', 'publish_rules', 'rewrite'].includes(stage) && outcome === 'ends')
+	if (isConnected && denial) throw new Error(denial.stage === 'publish_rules' ? m.denied_by(plain(denial.rule ?? '')) : sentence(plain(denial.message)))
 }
 const publish = () =>
 	run(async () => {
 		const message = { topic: sent.topic, payload: new TextEncoder().encode(sent.payload), qos: Number(sent.qos), retain: sent.retain === 'true' }
+		if (/[+#]/.test(message.topic)) throw new Error(m.no_wildcards)
 		if (state.value !== 'on') {
 			await unwrap(lacewing.POST('/publish', { body: { ...message, payload: sent.payload, from: own.client, properties } }))
 			keep(message, 'out')
@@ -117,7 +118,7 @@ const publish = () =>
 		const sending = client!.publish(message)
 		keep(message, 'out') // list it before the broker delivers it back
 		const code = await sending
-		if (!message.qos || own.version !== '5') await checkAccess(message)
+		if (!message.qos || own.version !== '5') await checkAccepted(message)
 		return code === 0x10 ? m.no_subscribers : message.qos ? m.acknowledged : m.published
 	})
 const qos = ['0', '1']

@@ -24,7 +24,9 @@ import Page from '../ui/Page.vue'
 import Segments from '../ui/Segments.vue'
 
 const o = t.overview
-const { data: now, error } = cluster().alerts
+const { data: lastKnown, error } = cluster().alerts
+const now = computed(() => (error.value ? undefined : lastKnown.value))
+const draining = computed(() => cluster().nodes.data.value?.items.filter((n) => n.draining).map((n) => n.node) ?? [])
 const checks = useChecklist(['resources', 'cluster', 'operations'])
 const open = computed(() => checks.data.value?.filter((check) => check.status === 'failed') ?? [])
 const ended = poll((signal) => unwrap(lacewing.GET('/troubles/past', { signal })), 15)
@@ -47,7 +49,8 @@ watch(
 const panels = computed(() => {
 	const past = history.data.value
 	const line = (figure: string, label: string, color: number) => ({ label, color, values: past ? total(past, figure) : [] })
-	const latest = ({ values }: { values: (number | null)[] }) => values.findLast((value) => value !== null) ?? undefined
+	// The newest steps may be unwritten. An older value is from before a gap, and says nothing about the present.
+	const latest = ({ values }: { values: (number | null)[] }) => (history.error.value ? undefined : (values.slice(-3).findLast((value) => value !== null) ?? undefined))
 	const [queued, dropped] = [line('queued', o.queued, 2), line('dropped', o.dropped, 3)]
 	return [
 		{ title: o.connections, href: to('clients'), format: count, counts: true, lines: [line('connections', o.connections, 5)], values: [{ text: count(now.value?.clients), unit: o.subscriptions(count(now.value?.subscriptions)) }] },
@@ -80,6 +83,10 @@ const panels = computed(() => {
 			<template #actions><a class="button plain" :href="to('start')">{{ t.start.review }}</a></template>
 		</Notice>
 		<Notice v-if="history.error.value && !error" tone="warning">{{ history.error.value }}</Notice>
+		<Notice v-if="draining.length && !error" tone="warning">
+			{{ t.cluster.drained_notice(draining.join(', ')) }}
+			<template #actions><a class="button plain" :href="to('nodes')">{{ t.menu.nodes }}</a></template>
+		</Notice>
 		<Notice v-if="missing">{{ t.history.missing(missing) }}</Notice>
 		<div class="panels">
 			<section v-for="panel in panels" :key="panel.title" class="card">

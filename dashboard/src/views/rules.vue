@@ -18,12 +18,12 @@ const { data, error } = poll((signal) => unwrap(lacewing.GET('/rules', { signal 
 const connectors = pollConnectors(3)
 const columns: Column<Schemas['Rule']>[] = [
 	{ id: 'name', head: t.common.name, name: (rule) => rule.name, link: (rule) => to('rule', rule.name) },
-	{ id: 'state', head: t.clients.state },
+	{ id: 'state', head: t.clients.state, wraps: true },
 	{ id: 'sources', head: r.sources, name: (rule) => rule.sources.join(', '), from: 'm' },
 	{ id: 'does', head: r.actions, text: (rule) => rule.actions.map((a) => [r.types[a.type], a.sink].filter(Boolean).join(' ')).join(', ') || '–', from: 'l' },
-	{ id: 'rate', head: r.rate, text: (rule) => rate(rule.rate), numeric: true },
+	{ id: 'rate', head: r.rate, text: (rule) => rate(rule.rate), numeric: true, from: 'm' },
 	{ id: 'rows', head: r.rows, text: (rule) => count(rule.counters.rows), numeric: true, from: 'm' },
-	{ id: 'failed', head: r.failed, text: (rule) => count(rule.counters.failed + rule.counters.actions_failed), numeric: true, from: 'm' },
+	{ id: 'failed', head: r.failed, text: (rule) => count(rule.counters.failed + rule.counters.actions_failed), numeric: true },
 	{ id: 'dead_letters', head: t.menu.letters, text: (rule) => count(rule.counters.dead_letters || (rule.dead_letters ? 0 : undefined)), numeric: true, from: 'm' },
 ]
 </script>

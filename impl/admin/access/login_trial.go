@@ -19,7 +19,9 @@ import (
 
 const askRejects admin.Query[claim, bool] = "access.rejects"
 
-const assumedLoginText = "no password was given, so the topic is tested as if this username had logged in, without superuser rights or rules from its login"
+const assumedLoginText = "no password was given, so the topic is tested as if the client had sent the right one"
+
+const assumedCertificateText = "a certificate can provide this username, so the topic is tested as if it had"
 
 // claim asks a node whether it has a session that would keep a client out.
 type claim struct {
@@ -50,8 +52,20 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 	}
 	probe.Conn.Peer = netip.AddrPortFrom(address, 0)
 	e := s.Cluster.Engine
-	tryLogin := func() engine.ProbeResult {
-		r := e.ProbeZone(ctx, "external", probe)
+	var listener *engine.Listener
+	if name := strings.TrimSpace(conv.Deref(in.Listener)); name != "" {
+		protocol, name, _ := strings.Cut(name, " ")
+		if listener = e.Listener(protocol, name); listener == nil {
+			note("listener", engine.Deny, `the node has no open listener with this name; give one such as "mqtt:tcp external"`)
+			return out
+		}
+	}
+	tryLogin := func() (r engine.ProbeResult) {
+		if listener != nil {
+			r = engine.ProbeLogin(ctx, listener, probe)
+		} else {
+			r = e.ProbeZone(ctx, engine.DefaultZoneName, probe)
+		}
 		for _, step := range r.Steps {
 			out.Login = append(out.Login, s.answer(nameOrSetting(step.Name, "allow_anonymous"), step.Decision.Result, step.Decision.Why, step.Took))
 		}
@@ -62,8 +76,12 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 	lacksPassword := in.Username != nil && probe.Password == "" // an operator rarely knows the password of a device
 	if r.RefusesCredentials && lacksPassword && in.Topic != nil {
 		note("assumption", engine.Ignore, assumedLoginText)
-		probe.Assume = &engine.Decision{Result: engine.Allow}
-		r = tryLogin()
+		probe.AssumesPassword = true
+		if r = tryLogin(); r.RefusesCredentials && s.hasCertificateLogins(listener) {
+			note("assumption", engine.Ignore, assumedCertificateText)
+			probe.Assume = &engine.Decision{Result: engine.Allow}
+			r = tryLogin()
+		}
 	}
 	if r.Code != packet.Success {
 		return out
@@ -88,6 +106,14 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 	p := e.PredictLogin(ctx, r.Client, r.Rules)
 	out.Publish, out.Subscribe = s.describe(s.predictPublish(p, &z, *in.Topic)), s.describe(p.Subscribe(*in.Topic))
 	return out
+}
+
+// hasCertificateLogins reports whether a listener, or any listener if it is nil, admits usernames that no authenticator knows.
+func (s LoginTrial) hasCertificateLogins(l *engine.Listener) bool {
+	if l != nil {
+		return l.Info().PeerCertLogin
+	}
+	return slices.ContainsFunc(s.Cluster.Engine.Listeners(), func(l engine.ListenerInfo) bool { return l.PeerCertLogin })
 }
 
 // predictPublish follows a topic, as the client sends it, through the zone's limits, the access rules and the plugins.

@@ -2,6 +2,7 @@ package credential
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -100,12 +101,32 @@ func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.D
 		default:
 		}
 	}
-	d = engine.Decision{Result: engine.Allow, Superuser: c.Superuser, IDOnly: p.Table.IDOnly, ExactUsername: true, ExactClientID: true, Account: engine.UsernameAccount}
+	return p.admit(c), true
+}
+
+// PredictLogin implements engine.AccountList.
+func (p *Plugin) PredictLogin(r *engine.ConnectRequest) engine.Decision {
+	name, _ := p.Table.Name(r)
+	d := engine.Decision{Result: engine.Ignore, Why: fmt.Sprintf("no user has the %s %q", p.Table.Field, name)}
+	if c, exists, _ := p.find(name); exists {
+		d = p.admit(c)
+	} else if p.refuseUnknown {
+		d.Result, d.Code = refused.Result, refused.Code
+	}
+	if p.Restrict != nil {
+		d = p.Restrict(r, d)
+	}
+	return d
+}
+
+// admit returns the decision about a client that has proved the password of c.
+func (p *Plugin) admit(c raftstore.Credential) engine.Decision {
+	d := engine.Decision{Result: engine.Allow, Superuser: c.Superuser, IDOnly: p.Table.IDOnly, ExactUsername: true, ExactClientID: true, Account: engine.UsernameAccount}
 	d.AccountVersion = c.Version
 	if p.Table.IDOnly {
 		d.Account = engine.ClientIDAccount
 	}
-	return d, true
+	return d
 }
 
 // rehashJob is an imported credential and its password, which a login has just verified.

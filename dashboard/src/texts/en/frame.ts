@@ -164,6 +164,7 @@ export default {
 		connected: 'The connection succeeded.',
 		from_file: 'This is defined in the configuration of the nodes, so it is read-only here. Change it there.',
 		trimmed: 'The spaces around the name were removed.',
+		timed_out: 'A node did not respond in time. Check whether the action has taken effect before you repeat it.',
 		anyway: (action: string) => `${action} anyway`,
 	},
 	login: {

@@ -128,6 +128,7 @@ export default {
 		all_topics: 'All topics',
 		name_about: 'Identifies the bridge in alerts, metrics and commands.',
 		subscriptions_about: 'Topic filters to subscribe to at the remote broker. Separate filters with line breaks or commas. Matching messages are published locally.',
+		no_topics: 'This bridge has no topics to forward or subscribe to, so it carries no messages.',
 		delete_means: 'The bridge disconnects. Its queued messages stay until you purge them. Its session at the remote broker remains too, so a new bridge of this name would get the messages that are queued there.',
 		end_session: 'End its session at the remote broker',
 		mqtt3_note: 'This bridge uses MQTT 3, so it cannot see denials. A message that the remote broker denies may be lost without a dead letter. If that broker has MQTT 5, set the protocol version to mqttv5.',

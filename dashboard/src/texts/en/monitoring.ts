@@ -137,6 +137,8 @@ export default {
 		no_majority_replicated: 'The cluster has no quorum. Persistent sessions may be unavailable, and settings, users and bans cannot be changed.',
 		limited_states: { degraded: 'Degraded', isolated: 'Isolated', closed: 'Not serving', waiting: 'Not serving', retired: 'Retired' } as Record<string, string | undefined>,
 		down_node: 'Down',
+		unknown: 'Unknown',
+		drained_notice: (nodes: string) => `These nodes send their clients to other nodes until the drain is stopped: ${nodes}`,
 		draining: 'Draining',
 		leader: 'Leader',
 		running: 'Running',
@@ -228,6 +230,7 @@ export default {
 	listeners: {
 		open: 'Running',
 		shut: 'Stopped',
+		refusing: 'Node refuses clients',
 		connections: 'Connections',
 		limit: 'Max connections',
 		ended: 'Disconnect reasons',

@@ -164,6 +164,7 @@ const zh: typeof en = {
 		connected: '连接成功。',
 		from_file: '此项在节点的配置中定义，在这里只读。请到配置中修改。',
 		trimmed: '名称前后的空格已删除。',
+		timed_out: '节点未及时响应。重试之前，请先确认操作是否已生效。',
 		anyway: (action) => `仍然${action}`,
 	},
 	login: {

@@ -1,0 +1,54 @@
+// The pages of n1, while the Go test stops n3 and then n2. endpoint is the URL of an HTTP server.
+import { same } from '../session.mjs'
+
+export default async function ({ page, main, region, step, go, button, field, row, see, answer, publish, until, logIn, call }, endpoint) {
+	const api = 'api/lacewing/v1/'
+	const nodeRow = (name, state) => region('Nodes').getByRole('row').filter({ hasText: name }).filter({ hasText: state })
+	await logIn('ada', 'a password')
+
+	await step('a drained node has a notice', async () => {
+		await go('nodes')
+		await button('Drain', row('n3@')).click()
+		await answer('Drain')
+		await go('overview')
+		await see('until the drain is stopped: n3@127.0.0.1')
+		await go('listeners')
+		await row('mqtt:tcp external').getByText('Node refuses clients').last().waitFor()
+	})
+
+	await step('a sink and a rule are created with a node down', async () => {
+		await go('nodes')
+		await nodeRow('n3@', 'Down').waitFor()
+		await go('sink')
+		await field('Name').fill('archive')
+		await field('Type').selectOption('http')
+		await field('URL').fill(endpoint)
+		await button('Create').click()
+		await see('No rule writes to this sink yet.')
+		const rule = { sql: 'SELECT topic FROM "readings/#"', actions: [{ type: 'sink', sink: 'archive' }] }
+		same(await call('PUT', `${api}rules/readings`, rule), 200, 'status of saving the rule')
+		await publish('readings/1', 'x')
+		for (const [view, name] of [['rules', 'readings/#'], ['sinks', 'archive']]) {
+			await go(view)
+			await row(name).waitFor()
+			await see(/n3@127\.0\.0\.1/) // the counters lack that node
+		}
+	})
+
+	await step('access rules are changed with a node down', async () => {
+		await go('acl')
+		await main.getByRole('textbox', { name: 'Access rules' }).click()
+		await page.keyboard.press('Control+a')
+		await page.keyboard.insertText('{deny, all, publish, ["secret"]}.\n{allow, all}.')
+		await button('Apply').click()
+		await answer('Apply')
+		await see(/Version 1.*n3@127\.0\.0\.1/)
+	})
+
+	await step('a node without a quorum is not called running', async () => {
+		await go('nodes')
+		await nodeRow('n2@', 'Down').waitFor()
+		await nodeRow('n1@', 'Isolated').waitFor()
+		await until(main.getByText(/no quorum|does not answer/), () => go('explain?publisher=pump&topic=plant&qos=1'))
+	})
+}

@@ -23,7 +23,7 @@ type reading struct {
 	store   engine.StoreStats
 	links   []engine.LinkInfo
 	machine Machine
-	waiting int64 // messages in the queues of all sessions
+	waiting float64 // messages in the queues of all sessions; NaN if unknown
 }
 
 func (m *Monitor) read() *reading {
@@ -59,7 +59,7 @@ var metrics = []metric{
 	{"bytes_out", api.FigureUnitPerSecond, false, "Bytes sent to clients.", rate(engine.BytesSent)},
 	{"dropped", api.FigureUnitPerSecond, false, "Messages dropped because a queue or send buffer was full, the message was too large, or there was no subscriber.", rate(engine.MessagesDropped, engine.OutputTooLarge)},
 	{"expired", api.FigureUnitPerSecond, false, "Messages that expired before delivery.", rate(engine.MessagesExpired)},
-	{"queued", api.FigureUnitCount, true, "Messages queued for clients.", func(r, _ *reading) float64 { return float64(r.waiting) }},
+	{"queued", api.FigureUnitCount, true, "Messages queued for clients.", func(r, _ *reading) float64 { return r.waiting }},
 	{"connects", api.FigureUnitPerSecond, false, "Connection attempts.", rate(engine.PacketsConnect)},
 	{"refused_logins", api.FigureUnitPerSecond, false, "Rejected connection attempts.", rate(engine.ConnackError)},
 	{"refused_topics", api.FigureUnitPerSecond, false, "Publishes and subscriptions denied by access rules.", rate(engine.PublishAuthError, engine.SubscribeAuthError)},
@@ -72,13 +72,13 @@ var metrics = []metric{
 	{"held", api.FigureUnitPerSecond, false, "Times that reading from a client was paused by a rate limit or because the client was not reading.", rate(engine.RateHolds, engine.OutputHolds)},
 }
 
-// waiting returns the number of queued messages in the last sampling round.
-func (m *Monitor) waiting() (n int64) {
-	samples := m.latest.Load().samples
-	for i := range samples {
-		n += int64(samples[i].queue)
+// waiting returns the number of queued messages in the last sampling round, or NaN before the first one.
+func (m *Monitor) waiting() (n float64) {
+	last := m.latest.Load()
+	for i := range last.samples {
+		n += float64(last.samples[i].queue)
 	}
-	return n
+	return known(n, last.samples != nil)
 }
 
 func known(v float64, is bool) float64 {

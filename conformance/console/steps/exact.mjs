@@ -182,7 +182,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await go('overview')
 		await page.evaluate(() => localStorage.setItem('lacewing.language', 'zh'))
 		await page.reload()
-		const alert = main.locator('.alerts li').filter({ hasText: /已成为死信.*sink\/refusing has dead letters.*lacewing ctl/ })
+		const alert = main.locator('.alerts li').filter({ hasText: /已成为死信.*sink\/refusing has dead letters.*on the page Dead letters/ })
 		await until(alert, () => main.getByRole('button', { name: /^显示其余/ }).click({ timeout: 500 }).catch(() => {}))
 		await inspect('alerts in Chinese')
 		await page.evaluate(() => localStorage.removeItem('lacewing.language'))

@@ -274,6 +274,9 @@ func (r *reader) proxyProtocol(l *listener, key string) {
 		r.set(option, key+".proxy_protocol", "on")
 		if l.hasProxiedLogins() {
 			r.certificateNames(l, key, true)
+		} else if l.tls() && l.identity() != "" {
+			r.open(inventory.Settings, option, inventory.Changed, "a PROXY header can replace the name in the client's certificate, so only the load balancer may reach this port",
+				"block other hosts in the firewall")
 		}
 	default: // it may be meant to turn the protocol off, with which a client can claim any address
 		r.mistake(option, "expected 1 or 2", "check this line")

@@ -54,6 +54,8 @@ func TestStartRefuses(t *testing.T) {
 		{"files of one listener", "per_listener_settings true;listener 1;password_file passwd;listener 2;password_file b", files{"b": ""}, "mosquitto.conf:4", "listener_2"},
 		{"broken rule of one listener", "per_listener_settings true;listener 1;acl_file acl;listener 2;acl_file rules", files{"rules": "usr a"}, "rules:1", ""},
 		{"PROXY version", "listener 1;enable_proxy_protocol 0", nil, "mosquitto.conf:2: enable_proxy_protocol: expected 1 or 2", "enable_proxy_protocol"},
+		{"PROXY header before a certificate login", "listener 1;enable_proxy_protocol 1;certfile pem;keyfile pem;cafile pem;require_certificate true;use_identity_as_username true",
+			nil, "mosquitto.conf:2: enable_proxy_protocol: a PROXY header can replace", "enable_proxy_protocol"},
 		{"first of two values", "listener 1;max_qos 7;listener 2;max_qos 1", nil, "mosquitto.conf:2: max_qos", "etc/mosquitto.conf:2:_max_qos"},
 		{"foreign database", "persistence true", files{"mosquitto.db": "text"}, "mosquitto.db: cannot be read", "database"},
 		{"truncated database", "persistence true", files{"mosquitto.db": sample(t, "2.1.db")[:200]}, "truncated", "database"},

@@ -46,6 +46,8 @@ type Prediction struct {
 
 	Parts    Parts         // of a subscription that is allowed as a wide filter
 	Withheld []Withholding // of an allowed subscription
+	// NeedsWideFilters means that Zone.ACLWideFilters would grant parts of a denied subscription.
+	NeedsWideFilters bool
 }
 
 // PredictSession returns a Predictor for the present or the last login of a session on this node, or nil. It queries no source.
@@ -173,6 +175,7 @@ func (p *Predictor) decideFilter(requests iter.Seq[permission.Request]) Predicti
 	x, all := p.x, slices.Collect(requests)
 	out := p.decideAll(slices.Values(all))
 	if out.Verdict == Allow || !x.who.WideFilters {
+		out.NeedsWideFilters = out.Verdict == Deny && len(all) == 1 && x.needsWideFilters(all[0], p.answers())
 		return out
 	}
 	d, steps := p.trace(x.who, all[0])

@@ -231,6 +231,7 @@ type subscribeProgress struct {
 
 	replay *replayRequest // set for a replay subscription
 	reason string         // why that has failed
+	advice string // for the event of a refused filter, and not for the client
 
 	awaitsCuts bool // the session is still arriving, so the filter has to wait
 }

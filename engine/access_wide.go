@@ -42,6 +42,22 @@ func (e *Engine) grantsWideFilters(z *Zone) bool {
 	return z.ACLWideFilters && e.scrutinyFor(0).hidesTopics
 }
 
+// WideFiltersHint is the advice for a refused filter that Zone.ACLWideFilters would grant in parts.
+const WideFiltersHint = "the rules allow only a part of this filter; to grant that part, turn on acl_wide_filters in the client's zone"
+
+// needsWideFilters reports whether Zone.ACLWideFilters would grant parts of the filter of a denied request.
+func (x *subject) needsWideFilters(r permission.Request, answers permission.Answers) bool {
+	who := x.who
+	who.WideFilters = true
+	return !x.who.WideFilters && x.scrutiny.hidesTopics && x.policy.Parts(who, r, answers) != ""
+}
+
+// needsWideFilters is subject.needsWideFilters for a filter of a SUBSCRIBE.
+func (c *Conn) needsWideFilters(filter string, qos packet.QoS) bool {
+	x := c.subject()
+	return x.needsWideFilters(permission.Request{Name: filter, Action: ActionSubscribe, Options: permission.OptionsOf(qos, false)}, x.answers)
+}
+
 // allowedFilter is Conn.allowed for the filter of a SUBSCRIBE, which may be granted in parts.
 func (c *Conn) allowedFilter(b *Batch, filter string, qos packet.QoS) (parts Parts, ok bool) {
 	r := permission.Request{Name: filter, Action: ActionSubscribe, Options: permission.OptionsOf(qos, false)}

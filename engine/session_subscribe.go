@@ -203,6 +203,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 					ack.Reason = cmp.Or(ack.Reason, text)
 				}
 			}
+			text = cmp.Or(text, x.at.advice)
 			x.at = subscribeProgress{}
 		}
 		if code.Failed() {
@@ -322,6 +323,9 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 	if !ok {
 		if replay != nil && b.unknown == nil {
 			at.reason = "the access rules deny the filter"
+		}
+		if b.unknown == nil && topic.HasWildcard(bare) && c.needsWideFilters(bare, f.QoS) {
+			at.advice = "not authorized: " + WideFiltersHint
 		}
 		return refuse(bare)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
+	"github.com/lacewing-mqtt/lacewing/internal/steady"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -49,6 +50,7 @@ func (n *Node) startAccess() {
 	n.acl.revocations = newRevocations(n.engine, n.meta)
 	n.acl.revisions.pending = make(chan struct{}, 1)
 	n.acl.view, n.acl.lists = n.meta.View, accesslist.NewFollower(n.engine, n.meta.View)
+	n.acl.now, n.acl.groups = n.membershipTime, accesslist.NewGroupFollower(n.engine, n.meta, n.membershipTime)
 	n.acl.listsOff.Store(!n.Config().Bool(access.ListsKey))
 	latest, _ := n.meta.View().AccessRules()
 	n.acl.loadCluster(latest)
@@ -68,12 +70,27 @@ func (n *Node) startAccess() {
 	if stamped != checksum || err != nil {
 		n.writeAccessStamp(checksum, changed)
 	}
-	changed = max(changed, n.meta.View().AccessListsChanged()) // the node may have stopped before it had applied a list
+	changed = max(changed, n.meta.View().AccessListsChanged())                             // the node may have stopped before it had applied a list
+	if end, exists := n.meta.View().LastMembershipEnd(n.membershipTime().Unix()); exists { // or before a membership expired
+		changed = max(changed, time.Unix(end, 0).UnixNano())
+	}
 	n.acl.revisions.checksum = checksum
 	if changed != 0 && n.acl.inEffect().invalid == nil {
 		n.engine.ReviseAccess(&n.acl, time.Unix(0, changed))
 		n.acl.revisions.pending <- struct{}{}
 	}
+}
+
+// membershipTime returns the time by which memberships expire: the node's own time, or the cluster's if that is later. It needs no other node.
+func (n *Node) membershipTime() time.Time {
+	own := time.Now()
+	if n.clockOffset != nil {
+		own = own.Add(n.clockOffset())
+	}
+	if shared := n.now(); shared.Unix() > own.Unix() && !steady.IsUnset(own) {
+		return shared
+	}
+	return own
 }
 
 // accessChecksum covers everything in the node's own configuration that decides whether a subscription is allowed.
@@ -233,9 +250,9 @@ func (n *Node) followAccess(ctx context.Context) {
 	}
 	n.background.Go(func() { follow(raftstore.AccessRules, n.applyClusterRules) })
 	n.background.Go(func() { follow(raftstore.AccessLists, n.applyLists) })
-	n.background.Go(func() {
-		n.acl.lists.Run(ctx, func(among []string, changed func(string) bool) { n.reviseUsers(ctx, among, changed) })
-	})
+	revise := func(among []string, changed func(string) bool) { n.reviseUsers(ctx, among, changed) }
+	n.background.Go(func() { n.acl.lists.Run(ctx, revise) })
+	n.background.Go(func() { n.acl.groups.Run(ctx, revise) })
 	n.background.Go(func() { follow(raftstore.Bans, n.acl.revocations.applyBans) })
 	n.background.Go(func() { follow(raftstore.Revocations, n.acl.revocations.requestScan) })
 	n.background.Go(func() { n.acl.revocations.scanLoop(ctx) })

@@ -49,6 +49,8 @@ type accessRules struct {
 	view     func() raftstore.View // has the lists, which are checked before the other rules
 	listsOff atomic.Bool           // mqtt.user_acl is off
 	lists    *accesslist.Follower
+	groups   *accesslist.GroupFollower
+	now      accesslist.Clock
 	style    accesslist.Style // set before the ACL file is first loaded
 
 	revisions   revisions
@@ -74,7 +76,7 @@ func denyAll(name string) *acl.Rules {
 
 // chain returns the lists, followed by the rules in effect.
 func (a *accessRules) chain() accesslist.Chain {
-	return accesslist.Chain{View: a.view(), Disabled: a.listsOff.Load(), Next: a.inEffect().Rules, Style: a.style}
+	return accesslist.Chain{View: a.view(), Disabled: a.listsOff.Load(), Now: a.now, Next: a.inEffect().Rules, Style: a.style}
 }
 
 // parseACLFile reads a file of rules. A missing file of the default name gives the built-in rules.
@@ -161,15 +163,15 @@ var (
 )
 
 // OptionDependent implements engine.OptionAware.
-func (a *accessRules) OptionDependent() bool { return a.inEffect().OptionDependent() }
+func (a *accessRules) OptionDependent() bool { return a.chain().OptionDependent() }
 
 // AuthorizeWith implements engine.OptionAware.
 func (a *accessRules) AuthorizeWith(c *engine.ClientInfo, action engine.Action, topic string, qos packet.QoS, retain bool) engine.Verdict {
 	return a.chain().AuthorizeWith(c, action, topic, qos, retain)
 }
 
-// IsCheap implements engine.Cheap. The lists of users are short, so they do not count.
-func (a *accessRules) IsCheap() bool { return a.inEffect().IsCheap() }
+// IsCheap implements engine.Cheap.
+func (a *accessRules) IsCheap() bool { return a.chain().IsCheap() }
 
 // AppendRules implements engine.RuleLister.
 func (a *accessRules) AppendRules(rules []engine.TopicRule, c *engine.ClientInfo) []engine.TopicRule {
@@ -276,6 +278,15 @@ func (e enforcer) ReviseUsers(ctx context.Context, usernames []string) error {
 	}
 	return ctx.Err()
 }
+
+func (e enforcer) AwaitGroups(ctx context.Context) error {
+	if !isClosed(e.n.serving) { // the follower checks the sessions once the node serves
+		return nil
+	}
+	return e.n.acl.groups.Await(ctx)
+}
+
+func (e enforcer) Chain() accesslist.Chain { return e.n.acl.chain() }
 
 func (e enforcer) ApplyBans() { e.n.acl.revocations.applyBans() }
 

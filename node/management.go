@@ -94,7 +94,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 			MemoryRoom: n.memory.RoomWhenEmpty, CopiesBytes: n.copiesBytes, ProgressLog: n.logging.always,
 		}),
 	}
-	s.Lists, s.UserImports = access.NewLists(s.Access), access.NewUserImports(s.Access)
+	s.Lists, s.Groups, s.UserImports = access.NewLists(s.Access), access.NewGroups(s.Access), access.NewUserImports(s.Access)
 	s.Rules = connectors.NewRules(s.Connectors, s.Streams)
 	s.Backfills = connectors.NewBackfills(s.Rules)
 	s.Integrations = connectors.NewIntegrations(s.Rules)

@@ -47,7 +47,7 @@ func (n *Node) reportLostSecrets(ctx context.Context) {
 const sweepInterval = time.Minute
 
 // followMetadata applies changes to the stored configuration and plugin states, from whichever node they come. It also
-// periodically retries plugins that failed to start and, on the leader, deletes expired bans.
+// periodically retries plugins that failed to start and, on the leader, deletes expired bans and memberships.
 func (n *Node) followMetadata(ctx context.Context) {
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
@@ -79,6 +79,9 @@ func (n *Node) followMetadata(ctx context.Context) {
 			if n.meta.Leads() {
 				if err := n.meta.SweepBans(ctx, now); err != nil && ctx.Err() == nil {
 					n.log.Warn("cannot delete expired bans", "err", err)
+				}
+				if err := n.meta.SweepMemberships(ctx, now); err != nil && ctx.Err() == nil {
+					n.log.Warn("cannot delete expired memberships", "err", err)
 				}
 			}
 		}

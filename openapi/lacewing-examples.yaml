@@ -724,6 +724,42 @@ delete_user_access:
   before: [put_user_access]
   parameters: {username: pump, unconfine: true}
   response: {pending_nodes: [], warnings: []}
+change_access_groups:
+  given: [new_node]
+  request:
+    items:
+      - name: customer-ann
+        rules: [{permission: allow, action: subscribe, topic: hp/sn1/state}, {permission: allow, action: publish, topic: hp/sn1/cmd, retain: false}]
+        add_members: [{username: ann}, {username: installer, until: '2099-01-01T00:00:00Z'}]
+  response:
+    pending_nodes: []
+    warnings: ['joining confines user "ann" and 1 more: what no rule allows is denied from now on, also after the membership ends']
+list_access_groups:
+  given: [new_node]
+  before: [change_access_groups]
+  response:
+    items:
+      - name: customer-ann
+        rules: [{permission: allow, action: subscribe, topic: hp/sn1/state}, {permission: allow, action: publish, topic: hp/sn1/cmd, retain: false}]
+        members: 2
+    enabled: true
+    total: 1
+list_group_memberships:
+  given: [new_node]
+  before: [change_access_groups]
+  parameters: {group: customer-ann}
+  response: {items: [{group: customer-ann, username: ann}, {group: customer-ann, username: installer, until: '2099-01-01T00:00:00Z'}], total: 2}
+list_topic_grants:
+  given: [new_node]
+  before: [change_access_groups]
+  parameters: {topic: hp/sn1/cmd, action: publish}
+  response:
+    items:
+      - {action: publish, source: group, group: customer-ann, rule: allow publish no-retain hp/sn1/cmd}
+      - {action: publish, source: group, group: customer-ann, username: ann, rule: allow publish no-retain hp/sn1/cmd}
+      - {action: publish, source: group, group: customer-ann, username: installer, until: '2099-01-01T00:00:00Z', rule: allow publish no-retain hp/sn1/cmd}
+      - {action: publish, source: nomatch, rule: mqtt.acl_nomatch allows every client that is not confined what no rule denies}
+    total: 4
 put_common_access:
   given: [empty_common_access]
   request: {rules: [{permission: allow, action: publish, topic: 'sensors/${clientid}'}]}
@@ -749,7 +785,7 @@ delete_ban:
 # Device users
 
 test_login:
-  request: {client_id: pump-7, username: pump, password: correct-horse, topic: sensors/pump-7}
+  request: {client_id: pump-7, username: pump, topic: sensors/pump-7}
   varies: [allowed, login]
   response: {allowed: true, superuser: false, login: [{by: auth_username, answer: allow, milliseconds: 0.02}]}
 add_device_user:

@@ -2180,18 +2180,116 @@ paths:
         '409': {$ref: '#/components/responses/Refused'}
         '412': {$ref: '#/components/responses/Stale'}
 
+  /acl/groups:
+    get:
+      operationId: list_access_groups
+      x-required-role: viewer
+      x-also-allowed: [provisioner]
+      x-redact: false
+      tags: [Access]
+      summary: List access groups
+      description: >-
+        A group is a named set of allow rules. The groups of a user are checked after its own list, and before the list for all clients.
+        They have no order, and do not nest.
+      parameters:
+        - {name: name, in: query, description: Only the group with exactly this name., schema: {type: string, minLength: 1, maxLength: 256}}
+        - {name: q, in: query, description: 'Text that the name contains, ignoring case.', schema: {type: string, maxLength: 256}}
+        - {$ref: '#/components/parameters/cursor'}
+        - {$ref: '#/components/parameters/limit'}
+      responses:
+        '200':
+          description: 'One page of groups, sorted by name.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/AccessGroups'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+    patch:
+      operationId: change_access_groups
+      x-required-role: admin
+      x-also-allowed: [provisioner]
+      x-max-body: 8388608
+      tags: [Access]
+      summary: Create, change or delete access groups
+      description: >-
+        Either all changes are stored or none, so one request can move a device from one group to another. They apply when the
+        request returns, also to existing subscriptions, except on the nodes in `pending_nodes`. A user that joins a group is
+        confined, and stays so after its membership has ended. The status is 404 if a group or a rule to remove does not exist.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/GroupChanges'}}}
+      responses:
+        '200':
+          description: The changes were stored.
+          content: {application/json: {schema: {$ref: '#/components/schemas/GroupsApplied'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /acl/memberships:
+    get:
+      operationId: list_group_memberships
+      x-required-role: viewer
+      x-also-allowed: [provisioner]
+      x-redact: false
+      tags: [Access]
+      summary: List the members of access groups
+      description: Returns the memberships that have not expired and match all given filters.
+      parameters:
+        - {name: group, in: query, description: Only the members of this group., schema: {type: string, minLength: 1, maxLength: 256}}
+        - {name: username, in: query, description: Only the memberships of this user., schema: {type: string, minLength: 1, maxLength: 65535}}
+        - {$ref: '#/components/parameters/cursor'}
+        - {$ref: '#/components/parameters/limit'}
+      responses:
+        '200':
+          description: 'One page of memberships, sorted by group and username.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/GroupMemberships'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+
+  /acl/grants:
+    get:
+      operationId: list_topic_grants
+      x-required-role: viewer
+      x-also-allowed: [provisioner]
+      x-redact: false
+      tags: [Access]
+      summary: List who may use a topic
+      description: >-
+        Returns the allow rules of lists, groups and the responding node's common rules that match the topic, or any topic of a filter.
+        A group's rule appears once for the group, and once for each member. A rule is left out if an earlier deny rule takes the whole
+        topic from its user. A placeholder other than the username matches any text. Superusers, zones without rules, tokens and
+        external backends are not covered.
+      parameters:
+        - {name: topic, in: query, required: true, description: "A topic or filter. A tenant's topic begins with `$tenant/NAME/`.", schema: {type: string, minLength: 1, maxLength: 65535}}
+        - {name: action, in: query, description: Only the grants of this action., schema: {type: string, enum: [publish, subscribe], x-go-type: string}}
+        - {$ref: '#/components/parameters/cursor'}
+        - {$ref: '#/components/parameters/limit'}
+      responses:
+        '200':
+          description: 'One page of grants, sorted by action, and then in the order in which their sources are checked.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/TopicGrants'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+
   /auth/test:
     post:
       operationId: test_login
       x-required-role: operator
+      x-also-allowed: [provisioner]
       x-audit: coalesce
       x-safe: true
       tags: [Access]
-      security: [{adminUser: []}, {login: []}]
       summary: Test a login and topic access
       description: >-
         Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is
         published. Databases and external services receive the same queries as for a real login.
+        An API key or a provisioner cannot test a password. It must give `username` and `topic`, which must be within the key's topics
+        if it has any, and the client is then tested as if it had sent the right password.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/LoginTest'}}}
@@ -4977,12 +5075,13 @@ components:
 
     AccessDryRunRequest:
       type: object
-      description: Give one of `text`, `version`, `user` and `all_clients`.
+      description: Give one of `text`, `version`, `user`, `all_clients` and `groups`.
       additionalProperties: false
       properties:
         text: {type: string, description: The rules to try.}
         user: {$ref: '#/components/schemas/UserAccess'}
         all_clients: {$ref: '#/components/schemas/CommonAccess'}
+        groups: {type: array, items: {$ref: '#/components/schemas/GroupChange'}, description: The changes of groups to try., x-go-type-skip-optional-pointer: true}
         version: {type: integer, minimum: 0, description: 'A stored version to try, or 0 for each node''s own ACL file.'}
         limit: {type: integer, minimum: 1, maximum: 10000, default: 100, description: Maximum number of items.}
       example: {text: "{deny, all}.\n"}
@@ -5154,6 +5253,7 @@ components:
         permission: {type: string, enum: [allow, deny], x-go-type: string}
         action: {type: string, enum: [publish, subscribe, all], x-go-type: string}
         topic: {type: string, description: 'A topic filter, which may have placeholders such as `${username}`. After `eq `, it is compared as text.'}
+        retain: {type: boolean, description: '`false` keeps an allow rule from matching messages and wills that have the retain flag. Omit it for a rule that matches both kinds; `true` is an error.'}
 
     ListRules:
       type: array
@@ -5210,6 +5310,103 @@ components:
         pending_nodes: {$ref: '#/components/schemas/PendingNodes'}
         warnings: {type: array, items: {type: string}}
         etag: {type: string, description: 'The ETag of the list after the change, if the request has stored exactly one list.', x-go-type-skip-optional-pointer: true}
+
+    AccessGroup:
+      type: object
+      required: [name, rules, members]
+      properties:
+        name: {type: string}
+        rules: {$ref: '#/components/schemas/ListRules'}
+        members: {type: integer, description: Number of memberships that have not expired.}
+
+    AccessGroups:
+      type: object
+      required: [items, total, enabled]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/AccessGroup'}}
+        total: {type: integer, description: Number of groups that match.}
+        next: {type: string, description: The cursor of the next page. Absent on the last page., x-go-type-skip-optional-pointer: true}
+        enabled: {type: boolean, description: Whether the responding node applies lists and groups (`mqtt.user_acl`).}
+
+    GroupMember:
+      type: object
+      required: [username]
+      additionalProperties: false
+      properties:
+        username: {type: string, minLength: 1, description: 'Any verified username, whichever plugin checks it. It needs no device user.'}
+        until: {type: string, format: date-time, description: 'When the membership expires, which must be in the future. It is rounded down to a second. By default the membership never expires.'}
+
+    GroupChange:
+      type: object
+      description: >-
+        The change of one group, which must exist unless `rules` is given. The fields apply in the order `rules`, `remove_rules`,
+        `add_rules`. A group has at most 100 rules, which must all be allow rules. A user has at most 1,000 groups.
+      required: [name]
+      additionalProperties: false
+      properties:
+        name: {type: string, minLength: 1, maxLength: 256}
+        rules: {type: array, items: {$ref: '#/components/schemas/ListRule'}, description: 'Creates the group, or replaces its rules and keeps its members.'}
+        remove_rules: {type: array, items: {$ref: '#/components/schemas/ListRule'}, description: 'The group must have exactly these rules, including `retain`.', x-go-type-skip-optional-pointer: true}
+        add_rules: {type: array, items: {$ref: '#/components/schemas/ListRule'}, description: A rule that the group already has is skipped., x-go-type-skip-optional-pointer: true}
+        remove_members: {type: array, items: {type: string, minLength: 1}, description: Usernames. A user that is not a member causes a warning., x-go-type-skip-optional-pointer: true}
+        add_members: {type: array, items: {$ref: '#/components/schemas/GroupMember'}, description: 'An existing member gets the new `until`, or loses its `until` if there is none.', x-go-type-skip-optional-pointer: true}
+        delete: {type: boolean, description: Deletes the group with its memberships. It excludes the other changes., x-go-type-skip-optional-pointer: true}
+
+    GroupChanges:
+      type: object
+      required: [items]
+      additionalProperties: false
+      properties:
+        items: {type: array, minItems: 1, items: {$ref: '#/components/schemas/GroupChange'}}
+      example:
+        items:
+          - {name: customer-ann, rules: [{permission: allow, action: subscribe, topic: hp/sn1/state}], add_members: [{username: ann}]}
+
+    GroupsApplied:
+      type: object
+      required: [pending_nodes, warnings]
+      properties:
+        pending_nodes: {$ref: '#/components/schemas/PendingNodes'}
+        warnings: {type: array, items: {type: string}}
+
+    GroupMembership:
+      type: object
+      required: [group, username]
+      properties:
+        group: {type: string}
+        username: {type: string}
+        until: {type: string, format: date-time, description: When the membership expires. Absent if it never does.}
+
+    GroupMemberships:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/GroupMembership'}}
+        total: {type: integer, description: Number of memberships that match.}
+        next: {type: string, description: The cursor of the next page. Absent on the last page., x-go-type-skip-optional-pointer: true}
+
+    TopicGrant:
+      type: object
+      required: [action, source, rule]
+      properties:
+        action: {type: string, enum: [publish, subscribe], x-go-type: string}
+        source:
+          type: string
+          enum: [list, group, all_clients, rules, nomatch]
+          x-go-type: string
+          description: "The list of a user, a group, the list for all clients, the cluster's rules or the ACL file, or `mqtt.acl_nomatch`."
+        username: {type: string, description: 'The user that has the list, or a member of the group. Absent in the row of the group itself.', x-go-type-skip-optional-pointer: true}
+        group: {type: string, x-go-type-skip-optional-pointer: true}
+        until: {type: string, format: date-time, description: When the membership expires.}
+        rule: {type: string}
+
+    TopicGrants:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/TopicGrant'}}
+        total: {type: integer}
+        next: {type: string, description: The cursor of the next page. Absent on the last page., x-go-type-skip-optional-pointer: true}
 
     NewMessage:
       type: object

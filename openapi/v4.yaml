@@ -1349,6 +1349,7 @@ components:
         topic: {type: string}
         action: {type: string, description: '`pub`, `sub` or `pubsub`.'}
         access: {type: string, description: '`allow` or `deny`.'}
+        retain: {type: boolean, description: 'An extension of Lacewing: `false` in a rule that allows publishing excludes retained messages. A new rule keeps the `false` of a stored rule for its topic.', x-go-type-skip-optional-pointer: false}
         result: {type: string, description: 'In the response to a new rule: `ok`, or why it was not added.'}
 
     AccessRules:

@@ -2827,7 +2827,7 @@ components:
         action: {type: string, enum: [publish, subscribe, all], x-go-type: string}
         topic: {type: string, description: 'A topic filter, which may have placeholders such as `${username}`. After `eq `, it is compared as text.'}
         qos: {type: array, items: {type: integer}, description: 'Only `[0, 1, 2]` is accepted.', x-go-type-skip-optional-pointer: false}
-        retain: {description: Only `all` is accepted.}
+        retain: {description: '`all`, or `false` for an allow rule that excludes retained messages. If it is absent, a stored rule for the topic keeps its `false`.'}
 
     UserRules:
       type: object

@@ -22,7 +22,19 @@ type AccessRule struct {
 	Permission string `json:"permission"`
 	Action     string `json:"action"`
 	Topic      string `json:"topic"`
+	// NoRetain keeps an allow rule from matching a message with the retain flag.
+	NoRetain bool `json:"no_retain,omitempty"`
 }
+
+// String returns the rule as lacewing ctl reads it, such as "allow publish no-retain dev/1/cmd".
+func (r AccessRule) String() string {
+	if r.NoRetain {
+		return r.Permission + " " + r.Action + " no-retain " + r.Topic
+	}
+	return r.Permission + " " + r.Action + " " + r.Topic
+}
+
+func hasCondition(r AccessRule) bool { return r.NoRetain }
 
 // AccessList holds the access rules of one username. A stored list is never modified.
 type AccessList struct {
@@ -88,6 +100,16 @@ func (t *listTable) confineNewUser(username string, at int64, limit int) (ch cha
 	return changed(AccessLists), true
 }
 
+// confine makes the list of a user confine it, and creates an empty list if there is none.
+func (t *listTable) confine(username string) {
+	switch old, there := tree.Get(t.byName, username); {
+	case !there, old.Orphaned: // an orphaned list is about to be deleted
+		t.put(&AccessList{Username: username, Rules: []AccessRule{}, Confined: true})
+	case !old.Confines():
+		t.put(&AccessList{Username: username, Rules: old.Rules, Confined: true})
+	}
+}
+
 // ListEdit says how [Store.EditAccessLists] applies the given lists. The edits that read the stored list are commands
 // of their own, so that concurrent requests for one user do not overwrite each other.
 type ListEdit uint8
@@ -116,6 +138,8 @@ type listMarks struct {
 	Demotions uint64 `json:"demotions"` // how many times a superuser has lost the flag or was deleted
 	// HasConfined means that the list of some user has ever confined it.
 	HasConfined bool `json:"has_confined,omitempty"`
+	// HasConditions means that a list or a group has ever had a rule with NoRetain.
+	HasConditions bool `json:"has_conditions,omitempty"`
 }
 
 // editLists is the body of cmdEditLists.
@@ -144,10 +168,15 @@ func CheckAccessList(l *AccessList) error {
 }
 
 // EditAccessLists applies an edit to all of the lists or to none. Errors: [ErrExists], [ErrNotFound], [ErrLimit],
-// [ErrInvalid].
+// [ErrInvalid], and those of [Store.RequireLevel].
 func (s *Store) EditAccessLists(ctx context.Context, edit ListEdit, lists ...*AccessList) error {
 	for _, l := range lists {
 		if err := CheckAccessList(l); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(lists, func(l *AccessList) bool { return slices.ContainsFunc(l.Rules, hasCondition) }) {
+		if err := s.RequireLevel(ctx, featurelevel.Groups); err != nil { // an older node would ignore the condition
 			return err
 		}
 	}
@@ -207,10 +236,15 @@ func (t *listTable) put(l *AccessList) {
 		t.deleted++
 	}
 	t.HasConfined = t.HasConfined || l.Username != AllClients && l.Confines()
+	t.noteConditions(l.Rules)
 	t.byName = tree.Put(t.byName, l.Username, l)
 	if folded := fold.Name(l.Username); folded != l.Username {
 		t.spellings = tree.Put(t.spellings, pairKey(folded, l.Username), l.Username)
 	}
+}
+
+func (t *listTable) noteConditions(rules []AccessRule) {
+	t.HasConditions = t.HasConditions || slices.ContainsFunc(rules, hasCondition)
 }
 
 // uncount takes a list that is about to be replaced or dropped out of t.deleted.
@@ -276,6 +310,9 @@ func (v View) AccessListsFolded(username string) (lists []*AccessList) {
 // HasAccessLists reports whether any list exists.
 func (v View) HasAccessLists() bool { return tree.Len(v.s.lists.byName) > 0 }
 
+// HasRuleConditions is true if a rule of a list or a group has NoRetain, and stays true afterward.
+func (v View) HasRuleConditions() bool { return v.s.lists.HasConditions }
+
 // HasDeletedLists reports whether [AccessList.IsDeleted] is true for any stored list.
 func (v View) HasDeletedLists() bool { return v.s.lists.deleted > 0 }
 
@@ -301,7 +338,7 @@ func (v View) ChangedAccessLists(earlier View, visit func(username string)) {
 	tree.Diff(v.s.lists.byName, earlier.s.lists.byName, isSame, visit)
 }
 
-// AccessListsChanged returns the time of the last edit of any list in Unix nanoseconds, or 0.
+// AccessListsChanged returns the time of the last edit of any list or group in Unix nanoseconds, or 0.
 func (v View) AccessListsChanged() int64 { return v.s.lists.Changed }
 
 // Demotions returns how many times a superuser has lost its flag or was deleted.

@@ -18,7 +18,7 @@ import (
 func listOf(username string, topics ...string) *AccessList {
 	l := &AccessList{Username: username}
 	for _, topic := range topics {
-		l.Rules = append(l.Rules, AccessRule{"allow", "publish", topic})
+		l.Rules = append(l.Rules, AccessRule{Permission: "allow", Action: "publish", Topic: topic})
 	}
 	return l
 }

@@ -61,6 +61,8 @@ const (
 
 	cmdDeleteDeviceUsers kind = 64
 
+	cmdChangeGroups kind = 80
+
 	cmdNoteConfigured kind = 88
 
 	skippable kind = 0x80
@@ -246,6 +248,8 @@ func decode(b []byte) (decoded, error) {
 		d.body = new(putAccessRules)
 	case cmdEditLists:
 		d.body = new(editLists)
+	case cmdChangeGroups:
+		d.body = new(changeGroups)
 	case cmdChangeStream:
 		d.body = new(changeStream)
 	case cmdChangeTenant:

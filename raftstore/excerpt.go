@@ -27,7 +27,7 @@ func newExcerpt(st *state, node string, sealKey []byte, members int) *Excerpt {
 	})
 	return &Excerpt{
 		IsClustered: members > 1,
-		tables:      &state{config: st.config, states: st.states, plugins: st.plugins, access: st.access, lists: st.lists, tenants: st.tenants, users: users},
+		tables:      &state{config: st.config, states: st.states, plugins: st.plugins, access: st.access, lists: st.lists, groups: st.groups, tenants: st.tenants, users: users},
 		from:        &backupRecord{Node: node, SealKey: sealKey},
 	}
 }

@@ -89,6 +89,8 @@ func apply(s *state, entry []byte) (*state, outcome, changes) {
 		out, ch = n.putAccessRules(b)
 	case *editLists:
 		out, ch = n.lists.edit(b)
+	case *changeGroups:
+		out, ch = n.changeGroups(b)
 	case *changeStream:
 		out, ch = n.streams.apply(b)
 	case *changeTenant:

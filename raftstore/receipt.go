@@ -12,6 +12,8 @@ type AccessChange struct {
 	Index uint64 // of the last write in the log; 0 if there was none
 	Rules bool   // the access rules of connected clients may have changed
 	Scan  bool   // only a scan of all connections finds the clients to disconnect
+	// Groups means that the subscriptions of the members of changed groups must be checked.
+	Groups bool `json:",omitempty"`
 	// Revoked has the device users whose logins may have ended, by kind.
 	Revoked map[string][]string `json:",omitempty"`
 	// Lists has the usernames of the lists that subscriptions must follow without the usual delay. The store never sets it. A single user
@@ -60,7 +62,7 @@ func noteChange(ctx context.Context, body any, index uint64) {
 	if !ok {
 		return
 	}
-	var rules, scan bool
+	var rules, scan, groups bool
 	var kind string
 	var revoked []string
 	switch b := body.(type) {
@@ -85,6 +87,8 @@ func noteChange(ctx context.Context, body any, index uint64) {
 		scan = b.Revocation != KeepLogins
 	case putAccessRules, editLists:
 		rules = true
+	case changeGroups:
+		rules, groups = true, true
 	case deleteDeviceUsers:
 		if b.OnlyOrphans { // nobody is connected with these lists
 			return
@@ -100,6 +104,7 @@ func noteChange(ctx context.Context, body any, index uint64) {
 	defer r.mu.Unlock()
 	c := &r.change
 	c.Index, c.Rules, c.Scan = max(c.Index, index), c.Rules || rules, c.Scan || scan
+	c.Groups = c.Groups || groups
 	if revoked != nil {
 		if c.Revoked == nil {
 			c.Revoked = map[string][]string{}

@@ -190,6 +190,7 @@ func (s *state) write(w *streamWriter) {
 	s.writeConfigured(w)
 	s.access.write(w)
 	s.lists.write(w)
+	s.groups.write(w)
 	s.streams.write(w)
 	s.tenants.write(w)
 	if s.provisioning {
@@ -302,6 +303,10 @@ func (s *state) read(batch *tree.Batch, t record, j []byte) error {
 		return s.access.read(t, j)
 	case recListMarks, recAccessList:
 		return s.lists.read(t, j)
+	case recGroup:
+		return readInto(j, s.putGroup)
+	case recMembership:
+		return readInto(j, s.groups.putMembership)
 	case recStreamsVersion, recStream:
 		return s.streams.read(t, j)
 	case recTenantsVersion, recTenant:

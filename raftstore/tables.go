@@ -37,6 +37,7 @@ const (
 	Replaced   // not a table: changes when a snapshot or a backup replaces all tables
 	Verified   // not a table: changes with the result of [Store.LastDamage]
 	Leadership // not a table: changes when this node's role or the leader changes, and when raft restarts
+	Groups     // with their memberships; see [Store.ChangeGroups]
 	tableCount
 )
 
@@ -143,6 +144,7 @@ type state struct {
 	configured    tree.Map[struct{}] // by kind, 0, name
 	access        accessTable
 	lists         listTable
+	groups        groupTable
 	streams       streamTable
 	tenants       tenantTable
 	credSpellings tree.Map[string] // by kind, prepared name and name, where the two differ: the name

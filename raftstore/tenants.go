@@ -13,7 +13,7 @@ import (
 // MaxTenants is the maximum number of tenants.
 const MaxTenants = 10_000
 
-// ErrPrefixInUse means that a device user, a ban or an access list already has the prefix of a new tenant.
+// ErrPrefixInUse means that a device user, a ban, an access list, a group or a member already has the prefix of a new tenant.
 var ErrPrefixInUse = errors.New("the prefix is in use")
 
 // Tenant is the definition of a tenant. The store does not interpret its quotas.
@@ -133,7 +133,7 @@ func (s *Store) CloseTenant(ctx context.Context, name string) error {
 	return s.changeTenant(ctx, changeTenant{Step: closeTenant, Name: name})
 }
 
-// RemoveTenant removes a closed tenant, together with the device users, bans and access lists that have its prefix.
+// RemoveTenant removes a closed tenant, together with the device users, bans, access lists, groups and members that have its prefix.
 // Error: [ErrNotFound].
 func (s *Store) RemoveTenant(ctx context.Context, name string) error {
 	return s.changeTenant(ctx, changeTenant{Step: removeTenant, Name: name})
@@ -183,7 +183,22 @@ type tenantRow struct {
 
 func (s *state) tenantRows(tenant string) (rows []tenantRow) {
 	prefix := tenant + tenantname.Separator
-	for _, kind := range [...]string{"auth_username", "auth_clientid"} {
+	// The memberships go first, because the deletion of their user or group would leave a new list.
+	tree.WalkPrefix(s.groups.ofUser, prefix, func(username string, all []Membership) {
+		rows = append(rows, tenantRow{"the group member", username, func() changes {
+			for _, m := range all {
+				s.groups.dropMembership(m)
+			}
+			return changed(Groups)
+		}})
+	})
+	tree.WalkPrefix(s.groups.byName, prefix, func(name string, _ *Group) {
+		rows = append(rows, tenantRow{"the group", name, func() changes {
+			s.deleteGroup(name)
+			return changed(Groups) | changed(AccessLists)
+		}})
+	})
+	for _, kind := range [...]string{usernameKind, "auth_clientid"} {
 		tree.WalkPrefix(s.creds, pairKey(kind, prefix), func(key string, _ credentialRow) {
 			_, id := splitKey(key)
 			rows = append(rows, tenantRow{"the device user", id, func() changes {
@@ -209,7 +224,7 @@ func (s *state) tenantRows(tenant string) (rows []tenantRow) {
 	return rows
 }
 
-// TenantData describes one device user, ban or access list that has the prefix of the named tenant, or returns "".
+// TenantData describes one device user, ban, access list, group or member that has the prefix of the named tenant, or returns "".
 func (v View) TenantData(tenant string) string {
 	if rows := v.s.tenantRows(tenant); len(rows) > 0 {
 		return fmt.Sprintf("%s %.80q", rows[0].what, rows[0].name)

@@ -10,7 +10,7 @@ func FuzzParseLists(f *testing.F) {
 		if rules, err := parseListRules([]string{text}); err == nil && rules[0].Topic == "" {
 			t.Errorf("%q is a rule without a topic", text)
 		}
-		lists, _ := parseListsFile([]byte(text))
+		lists, _, _ := parseListsFile([]byte(text))
 		for _, l := range lists {
 			if l.Username == "" {
 				t.Errorf("%q has a list without a username", text)

@@ -89,7 +89,7 @@ func unoptimized() (flags []string) {
 }
 
 // newFeatures are commands that need the unreleased feature level. Their arguments are separated by "|".
-var newFeatures = []string{}
+var newFeatures = []string{"acl|group|set|owners|allow subscribe hp/#", "acl|user|set|owner|allow publish no-retain hp/#"}
 
 // TestUpgrade upgrades a secured cluster from the last release, with the offline devices of two tenants, a schema in a file and a sink
 // with a backlog. The devices have broadcasts on disk, and one node has inherited its access settings.

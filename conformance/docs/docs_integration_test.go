@@ -34,6 +34,10 @@ func TestSecurityGuide(t *testing.T) {
 	runSteps(t, steps, dir, []string{"PATH=" + linkPrograms(t, "openssl", "curl", "mosquitto_pub", "mosquitto_sub") + ":/usr/bin:/bin", "HOME=" + dir})
 }
 
+func TestGroupsGuide(t *testing.T) {
+	followPage(t, "docs/guides/groups.md", "curl", "jq", "mosquitto_pub", "mosquitto_sub")
+}
+
 // TestSampleAuthService runs the manual's authentication service beside a node with the default listeners.
 // It fails if the two want the same port.
 func TestSampleAuthService(t *testing.T) {

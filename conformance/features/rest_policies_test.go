@@ -16,9 +16,20 @@ import (
 // callAs sends a request to the dashboard listener as a user with the password "public". It returns the status and the body as one text.
 func (b *broker) callAs(user, method, path, body string) string {
 	b.t.Helper()
-	r, err := http.NewRequestWithContext(b.t.Context(), method, "http://"+b.Addr("http dashboard")+"/api/"+path, strings.NewReader(body))
+	return b.callAt("http dashboard", user, "public", method, path, body)
+}
+
+// callWith is callAs for an API key.
+func (b *broker) callWith(key, secret, method, path, body string) string {
+	b.t.Helper()
+	return b.callAt("http management", key, secret, method, path, body)
+}
+
+func (b *broker) callAt(listener, name, secret, method, path, body string) string {
+	b.t.Helper()
+	r, err := http.NewRequestWithContext(b.t.Context(), method, "http://"+b.Addr(listener)+"/api/"+path, strings.NewReader(body))
 	testkit.Must(b.t, err)
-	r.SetBasicAuth(user, "public")
+	r.SetBasicAuth(name, secret)
 	r.Header.Set("Content-Type", "application/json")
 	r.Close = true
 	resp, err := http.DefaultClient.Do(r)

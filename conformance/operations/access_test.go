@@ -123,6 +123,8 @@ var accessChanges = []apiCall{
 	{"v5 delete_user_rules", "u", ""},
 	{"v5 put_user_rules", "u", `{"username": "u", "rules": ` + oneRule + `}`},
 	{"v5 delete_all_rules", "", ""},
+	{"lacewing change_access_groups", "", `{"items": [{"name": "g", "rules": ` + oneRule + `, "add_members": [{"username": "m"}]}]}`},
+	{"lacewing change_access_groups", "", `{"items": [{"name": "g", "delete": true}]}`},
 
 	{"lacewing create_api_key", "", `{"id": "k", "role": "viewer"}`},
 	{"lacewing update_api_key", "k", `{"enabled": false}`},
@@ -173,7 +175,7 @@ func describeAccess(n *clustertest.Node) string {
 	byID, _ := v.Credentials("auth_clientid", 0, -1)
 	users, _ := v.Users(0, -1)
 	keys, _ := v.Applications(0, -1)
-	text, _ := json.Marshal([]any{bans, byName, byID, users, keys, v.AccessVersions(), v.AccessList("u"), v.AccessList("")})
+	text, _ := json.Marshal([]any{bans, byName, byID, users, keys, v.AccessVersions(), v.AccessList("u"), v.AccessList(""), v.Group("g")})
 	return string(text)
 }
 

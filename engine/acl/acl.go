@@ -171,8 +171,7 @@ func (r *Rules) Authorize(c *engine.ClientInfo, action engine.Action, name strin
 // RuleFor returns the location and text of the first matching rule. It returns "" if no rule matches or the rules did
 // not come from a file.
 func (r *Rules) RuleFor(c *engine.ClientInfo, q engine.AccessRequest) string {
-	qos, retain := q.Options.Unpack()
-	if i := r.first(c, q.Action, q.Name, options{q.Options != 0, retain, qos}); i >= 0 && i < len(r.sources) {
+	if i := r.FirstFor(c, q); i >= 0 && i < len(r.sources) {
 		return (&Error{r.name, r.sources[i].Line, clipText(r.sources[i].Text)}).Error()
 	}
 	return ""
@@ -181,6 +180,12 @@ func (r *Rules) RuleFor(c *engine.ClientInfo, q engine.AccessRequest) string {
 // First returns the index of the first matching rule, or -1.
 func (r *Rules) First(c *engine.ClientInfo, action engine.Action, name string) int {
 	return r.first(c, action, name, options{})
+}
+
+// FirstFor is like First, for a request whose QoS and retain flag may be known.
+func (r *Rules) FirstFor(c *engine.ClientInfo, q engine.AccessRequest) int {
+	qos, retain := q.Options.Unpack()
+	return r.first(c, q.Action, q.Name, options{q.Options != 0, retain, qos})
 }
 
 func (r *Rules) first(c *engine.ClientInfo, action engine.Action, name string, o options) int {

@@ -15,11 +15,7 @@ func (u *rule) Filters(c *engine.ClientInfo) (filters []string) {
 		return []string{"#"}
 	}
 	for _, p := range u.topics {
-		filter := p.text
-		if p.parts != nil {
-			filter = p.fillLoosely(c)
-		}
-		filters = append(filters, filter)
+		filters = append(filters, p.looseFilter(c))
 	}
 	return filters
 }

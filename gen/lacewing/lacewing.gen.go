@@ -1455,11 +1455,14 @@ type AccessDryRun struct {
 	Warnings       []string `json:"warnings"`
 }
 
-// AccessDryRunRequest Give one of `text`, `version`, `user` and `all_clients`.
+// AccessDryRunRequest Give one of `text`, `version`, `user`, `all_clients` and `groups`.
 //
 // Example: {"text":"{deny, all}.\n"}
 type AccessDryRunRequest struct {
 	AllClients *CommonAccess `json:"all_clients,omitempty"`
+
+	// Groups The changes of groups to try.
+	Groups []GroupChange `json:"groups,omitempty"`
 
 	// Limit Maximum number of items.
 	Limit *int `json:"limit,omitempty"`
@@ -1472,6 +1475,29 @@ type AccessDryRunRequest struct {
 
 	// Version A stored version to try, or 0 for each node's own ACL file.
 	Version *int `json:"version,omitempty"`
+}
+
+// AccessGroup defines model for AccessGroup.
+type AccessGroup struct {
+	// Members Number of memberships that have not expired.
+	Members int    `json:"members"`
+	Name    string `json:"name"`
+
+	// Rules At most 100 rules. The first matching rule decides.
+	Rules ListRules `json:"rules"`
+}
+
+// AccessGroups defines model for AccessGroups.
+type AccessGroups struct {
+	// Enabled Whether the responding node applies lists and groups (`mqtt.user_acl`).
+	Enabled bool          `json:"enabled"`
+	Items   []AccessGroup `json:"items"`
+
+	// Next The cursor of the next page. Absent on the last page.
+	Next string `json:"next,omitempty"`
+
+	// Total Number of groups that match.
+	Total int `json:"total"`
 }
 
 // AccessLoss defines model for AccessLoss.
@@ -2952,10 +2978,73 @@ type Group struct {
 	QueueRate *float64 `json:"queue_rate,omitempty"`
 }
 
+// GroupChange The change of one group, which must exist unless `rules` is given. The fields apply in the order `rules`, `remove_rules`, `add_rules`. A group has at most 100 rules, which must all be allow rules. A user has at most 1,000 groups.
+type GroupChange struct {
+	// AddMembers An existing member gets the new `until`, or loses its `until` if there is none.
+	AddMembers []GroupMember `json:"add_members,omitempty"`
+
+	// AddRules A rule that the group already has is skipped.
+	AddRules []ListRule `json:"add_rules,omitempty"`
+
+	// Delete Deletes the group with its memberships. It excludes the other changes.
+	Delete bool   `json:"delete,omitempty"`
+	Name   string `json:"name"`
+
+	// RemoveMembers Usernames. A user that is not a member causes a warning.
+	RemoveMembers []string `json:"remove_members,omitempty"`
+
+	// RemoveRules The group must have exactly these rules, including `retain`.
+	RemoveRules []ListRule `json:"remove_rules,omitempty"`
+
+	// Rules Creates the group, or replaces its rules and keeps its members.
+	Rules *[]ListRule `json:"rules,omitempty"`
+}
+
+// GroupChanges Example: {"items":[{"add_members":[{"username":"ann"}],"name":"customer-ann","rules":[{"action":"subscribe","permission":"allow","topic":"hp/sn1/state"}]}]}
+type GroupChanges struct {
+	Items []GroupChange `json:"items"`
+}
+
+// GroupMember defines model for GroupMember.
+type GroupMember struct {
+	// Until When the membership expires, which must be in the future. It is rounded down to a second. By default the membership never expires.
+	Until *time.Time `json:"until,omitempty"`
+
+	// Username Any verified username, whichever plugin checks it. It needs no device user.
+	Username string `json:"username"`
+}
+
+// GroupMembership defines model for GroupMembership.
+type GroupMembership struct {
+	Group string `json:"group"`
+
+	// Until When the membership expires. Absent if it never does.
+	Until    *time.Time `json:"until,omitempty"`
+	Username string     `json:"username"`
+}
+
+// GroupMemberships defines model for GroupMemberships.
+type GroupMemberships struct {
+	Items []GroupMembership `json:"items"`
+
+	// Next The cursor of the next page. Absent on the last page.
+	Next string `json:"next,omitempty"`
+
+	// Total Number of memberships that match.
+	Total int `json:"total"`
+}
+
 // Groups defines model for Groups.
 type Groups struct {
 	Items []Group `json:"items"`
 	Total int     `json:"total"`
+}
+
+// GroupsApplied defines model for GroupsApplied.
+type GroupsApplied struct {
+	// PendingNodes Nodes that have not confirmed the change. They apply it as soon as they receive it from the cluster.
+	PendingNodes PendingNodes `json:"pending_nodes"`
+	Warnings     []string     `json:"warnings"`
 }
 
 // History defines model for History.
@@ -3100,6 +3189,9 @@ type Link struct {
 type ListRule struct {
 	Action     string `json:"action"`
 	Permission string `json:"permission"`
+
+	// Retain `false` keeps an allow rule from matching messages and wills that have the retain flag. Omit it for a rule that matches both kinds; `true` is an error.
+	Retain *bool `json:"retain,omitempty"`
 
 	// Topic A topic filter, which may have placeholders such as `${username}`. After `eq `, it is compared as text.
 	Topic string `json:"topic"`
@@ -4842,6 +4934,31 @@ type TenantUsage struct {
 // TenantWhenFull Whether a full queue drops its oldest messages, or refuses new ones. With `zone`, the default, the key `mqueue_when_full` of its zone decides.
 type TenantWhenFull string
 
+// TopicGrant defines model for TopicGrant.
+type TopicGrant struct {
+	Action string `json:"action"`
+	Group  string `json:"group,omitempty"`
+	Rule   string `json:"rule"`
+
+	// Source The list of a user, a group, the list for all clients, the cluster's rules or the ACL file, or `mqtt.acl_nomatch`.
+	Source string `json:"source"`
+
+	// Until When the membership expires.
+	Until *time.Time `json:"until,omitempty"`
+
+	// Username The user that has the list, or a member of the group. Absent in the row of the group itself.
+	Username string `json:"username,omitempty"`
+}
+
+// TopicGrants defines model for TopicGrants.
+type TopicGrants struct {
+	Items []TopicGrant `json:"items"`
+
+	// Next The cursor of the next page. Absent on the last page.
+	Next  string `json:"next,omitempty"`
+	Total int    `json:"total"`
+}
+
 // TopicLevel defines model for TopicLevel.
 type TopicLevel struct {
 	Bytes *float64 `json:"bytes,omitempty"`
@@ -5196,6 +5313,51 @@ type Unauthorized = Failure
 
 // Wrong defines model for Wrong.
 type Wrong = Failure
+
+// ListTopicGrantsParams defines parameters for ListTopicGrants.
+type ListTopicGrantsParams struct {
+	// Topic A topic or filter. A tenant's topic begins with `$tenant/NAME/`.
+	Topic string `form:"topic" json:"topic"`
+
+	// Action Only the grants of this action.
+	Action *string `form:"action,omitempty" json:"action,omitempty"`
+
+	// Cursor The `next` value of the previous page.
+	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
+
+	// Limit Maximum number of rows in the page.
+	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
+}
+
+// ListAccessGroupsParams defines parameters for ListAccessGroups.
+type ListAccessGroupsParams struct {
+	// Name Only the group with exactly this name.
+	Name *string `form:"name,omitempty" json:"name,omitempty"`
+
+	// Q Text that the name contains, ignoring case.
+	Q *string `form:"q,omitempty" json:"q,omitempty"`
+
+	// Cursor The `next` value of the previous page.
+	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
+
+	// Limit Maximum number of rows in the page.
+	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
+}
+
+// ListGroupMembershipsParams defines parameters for ListGroupMemberships.
+type ListGroupMembershipsParams struct {
+	// Group Only the members of this group.
+	Group *string `form:"group,omitempty" json:"group,omitempty"`
+
+	// Username Only the memberships of this user.
+	Username *string `form:"username,omitempty" json:"username,omitempty"`
+
+	// Cursor The `next` value of the previous page.
+	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
+
+	// Limit Maximum number of rows in the page.
+	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
+}
 
 // DeleteUserAccessParams defines parameters for DeleteUserAccess.
 type DeleteUserAccessParams struct {
@@ -5781,6 +5943,9 @@ type PutCommonAccessJSONRequestBody = CommonAccess
 // DryRunAccessRulesJSONRequestBody defines body for DryRunAccessRules for application/json ContentType.
 type DryRunAccessRulesJSONRequestBody = AccessDryRunRequest
 
+// ChangeAccessGroupsJSONRequestBody defines body for ChangeAccessGroups for application/json ContentType.
+type ChangeAccessGroupsJSONRequestBody = GroupChanges
+
 // RollBackAccessRulesJSONRequestBody defines body for RollBackAccessRules for application/json ContentType.
 type RollBackAccessRulesJSONRequestBody = AccessRulesRollback
 
@@ -6064,6 +6229,45 @@ type ClientInterface interface {
 	// Corresponds with POST /acl/dry_run (the `DryRunAccessRules` operationId).
 	DryRunAccessRules(ctx context.Context, body DryRunAccessRulesJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// ListTopicGrants List who may use a topic
+	//
+	// Returns the allow rules of lists, groups and the responding node's common rules that match the topic, or any topic of a filter. A group's rule appears once for the group, and once for each member. A rule is left out if an earlier deny rule takes the whole topic from its user. A placeholder other than the username matches any text. Superusers, zones without rules, tokens and external backends are not covered.
+	//
+	// Corresponds with GET /acl/grants (the `ListTopicGrants` operationId).
+	ListTopicGrants(ctx context.Context, params *ListTopicGrantsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListAccessGroups List access groups
+	//
+	// A group is a named set of allow rules. The groups of a user are checked after its own list, and before the list for all clients. They have no order, and do not nest.
+	//
+	// Corresponds with GET /acl/groups (the `ListAccessGroups` operationId).
+	ListAccessGroups(ctx context.Context, params *ListAccessGroupsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ChangeAccessGroupsWithBody Create, change or delete access groups
+	//
+	// Either all changes are stored or none, so one request can move a device from one group to another. They apply when the request returns, also to existing subscriptions, except on the nodes in `pending_nodes`. A user that joins a group is confined, and stays so after its membership has ended. The status is 404 if a group or a rule to remove does not exist.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with PATCH /acl/groups (the `ChangeAccessGroups` operationId).
+	ChangeAccessGroupsWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ChangeAccessGroups Create, change or delete access groups
+	//
+	// Either all changes are stored or none, so one request can move a device from one group to another. They apply when the request returns, also to existing subscriptions, except on the nodes in `pending_nodes`. A user that joins a group is confined, and stays so after its membership has ended. The status is 404 if a group or a rule to remove does not exist.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with PATCH /acl/groups (the `ChangeAccessGroups` operationId).
+	ChangeAccessGroups(ctx context.Context, body ChangeAccessGroupsJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListGroupMemberships List the members of access groups
+	//
+	// Returns the memberships that have not expired and match all given filters.
+	//
+	// Corresponds with GET /acl/memberships (the `ListGroupMemberships` operationId).
+	ListGroupMemberships(ctx context.Context, params *ListGroupMembershipsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// RollBackAccessRulesWithBody Return to earlier access rules
 	//
 	// Stores a copy of an earlier version as a new version. Subscriptions that were removed are not restored, so clients have to subscribe again.
@@ -6265,7 +6469,7 @@ type ClientInterface interface {
 
 	// TestLoginWithBody Test a login and topic access
 	//
-	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login. An API key or a provisioner cannot test a password. It must give `username` and `topic`, which must be within the key's topics if it has any, and the client is then tested as if it had sent the right password.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -6274,7 +6478,7 @@ type ClientInterface interface {
 
 	// TestLogin Test a login and topic access
 	//
-	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login. An API key or a provisioner cannot test a password. It must give `username` and `topic`, which must be within the key's topics if it has any, and the client is then tested as if it had sent the right password.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -7741,6 +7945,95 @@ func (c *APIClient) DryRunAccessRules(ctx context.Context, body DryRunAccessRule
 	return c.Client.Do(req)
 }
 
+// ListTopicGrants List who may use a topic
+//
+// Returns the allow rules of lists, groups and the responding node's common rules that match the topic, or any topic of a filter. A group's rule appears once for the group, and once for each member. A rule is left out if an earlier deny rule takes the whole topic from its user. A placeholder other than the username matches any text. Superusers, zones without rules, tokens and external backends are not covered.
+//
+// Corresponds with GET /acl/grants (the `ListTopicGrants` operationId).
+func (c *APIClient) ListTopicGrants(ctx context.Context, params *ListTopicGrantsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListTopicGrantsRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListAccessGroups List access groups
+//
+// A group is a named set of allow rules. The groups of a user are checked after its own list, and before the list for all clients. They have no order, and do not nest.
+//
+// Corresponds with GET /acl/groups (the `ListAccessGroups` operationId).
+func (c *APIClient) ListAccessGroups(ctx context.Context, params *ListAccessGroupsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListAccessGroupsRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ChangeAccessGroupsWithBody Create, change or delete access groups
+//
+// Either all changes are stored or none, so one request can move a device from one group to another. They apply when the request returns, also to existing subscriptions, except on the nodes in `pending_nodes`. A user that joins a group is confined, and stays so after its membership has ended. The status is 404 if a group or a rule to remove does not exist.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with PATCH /acl/groups (the `ChangeAccessGroups` operationId).
+func (c *APIClient) ChangeAccessGroupsWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewChangeAccessGroupsRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ChangeAccessGroups Create, change or delete access groups
+//
+// Either all changes are stored or none, so one request can move a device from one group to another. They apply when the request returns, also to existing subscriptions, except on the nodes in `pending_nodes`. A user that joins a group is confined, and stays so after its membership has ended. The status is 404 if a group or a rule to remove does not exist.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with PATCH /acl/groups (the `ChangeAccessGroups` operationId).
+func (c *APIClient) ChangeAccessGroups(ctx context.Context, body ChangeAccessGroupsJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewChangeAccessGroupsRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListGroupMemberships List the members of access groups
+//
+// Returns the memberships that have not expired and match all given filters.
+//
+// Corresponds with GET /acl/memberships (the `ListGroupMemberships` operationId).
+func (c *APIClient) ListGroupMemberships(ctx context.Context, params *ListGroupMembershipsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListGroupMembershipsRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
 // RollBackAccessRulesWithBody Return to earlier access rules
 //
 // Stores a copy of an earlier version as a new version. Subscriptions that were removed are not restored, so clients have to subscribe again.
@@ -8192,7 +8485,7 @@ func (c *APIClient) ExportAudit(ctx context.Context, params *ExportAuditParams, 
 
 // TestLoginWithBody Test a login and topic access
 //
-// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login. An API key or a provisioner cannot test a password. It must give `username` and `topic`, which must be within the key's topics if it has any, and the client is then tested as if it had sent the right password.
 //
 // Takes any type of body and a specified content type.
 //
@@ -8211,7 +8504,7 @@ func (c *APIClient) TestLoginWithBody(ctx context.Context, contentType string, b
 
 // TestLogin Test a login and topic access
 //
-// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login. An API key or a provisioner cannot test a password. It must give `username` and `topic`, which must be within the key's topics if it has any, and the client is then tested as if it had sent the right password.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -11365,6 +11658,312 @@ func NewDryRunAccessRulesRequestWithBody(server string, contentType string, body
 	}
 
 	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewListTopicGrantsRequest constructs an http.Request for the ListTopicGrants method
+func NewListTopicGrantsRequest(server string, params *ListTopicGrantsParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := "/acl/grants"
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "topic", params.Topic, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if params.Action != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "action", *params.Action, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Cursor != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "cursor", *params.Cursor, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Limit != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "limit", *params.Limit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewListAccessGroupsRequest constructs an http.Request for the ListAccessGroups method
+func NewListAccessGroupsRequest(server string, params *ListAccessGroupsParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := "/acl/groups"
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Name != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "name", *params.Name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Q != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "q", *params.Q, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Cursor != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "cursor", *params.Cursor, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Limit != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "limit", *params.Limit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewChangeAccessGroupsRequest calls the generic ChangeAccessGroups builder with application/json body
+func NewChangeAccessGroupsRequest(server string, body ChangeAccessGroupsJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := runtime.JSONMarshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewChangeAccessGroupsRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewChangeAccessGroupsRequestWithBody constructs an http.Request for the ChangeAccessGroups method, with any body, and a specified content type
+func NewChangeAccessGroupsRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := "/acl/groups"
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPatch, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
+// NewListGroupMembershipsRequest constructs an http.Request for the ListGroupMemberships method
+func NewListGroupMembershipsRequest(server string, params *ListGroupMembershipsParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := "/acl/memberships"
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.Group != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "group", *params.Group, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Username != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "username", *params.Username, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Cursor != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "cursor", *params.Cursor, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Limit != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "limit", *params.Limit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
 
 	return req, nil
 }
@@ -18768,6 +19367,51 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with POST /acl/dry_run (the `DryRunAccessRules` operationId).
 	DryRunAccessRulesWithResponse(ctx context.Context, body DryRunAccessRulesJSONRequestBody, reqEditors ...RequestEditorFn) (*DryRunAccessRulesResponse, error)
 
+	// ListTopicGrantsWithResponse List who may use a topic
+	//
+	// Returns the allow rules of lists, groups and the responding node's common rules that match the topic, or any topic of a filter. A group's rule appears once for the group, and once for each member. A rule is left out if an earlier deny rule takes the whole topic from its user. A placeholder other than the username matches any text. Superusers, zones without rules, tokens and external backends are not covered.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /acl/grants (the `ListTopicGrants` operationId).
+	ListTopicGrantsWithResponse(ctx context.Context, params *ListTopicGrantsParams, reqEditors ...RequestEditorFn) (*ListTopicGrantsResponse, error)
+
+	// ListAccessGroupsWithResponse List access groups
+	//
+	// A group is a named set of allow rules. The groups of a user are checked after its own list, and before the list for all clients. They have no order, and do not nest.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /acl/groups (the `ListAccessGroups` operationId).
+	ListAccessGroupsWithResponse(ctx context.Context, params *ListAccessGroupsParams, reqEditors ...RequestEditorFn) (*ListAccessGroupsResponse, error)
+
+	// ChangeAccessGroupsWithBodyWithResponse Create, change or delete access groups
+	//
+	// Either all changes are stored or none, so one request can move a device from one group to another. They apply when the request returns, also to existing subscriptions, except on the nodes in `pending_nodes`. A user that joins a group is confined, and stays so after its membership has ended. The status is 404 if a group or a rule to remove does not exist.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PATCH /acl/groups (the `ChangeAccessGroups` operationId).
+	ChangeAccessGroupsWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ChangeAccessGroupsResponse, error)
+
+	// ChangeAccessGroupsWithResponse Create, change or delete access groups
+	//
+	// Either all changes are stored or none, so one request can move a device from one group to another. They apply when the request returns, also to existing subscriptions, except on the nodes in `pending_nodes`. A user that joins a group is confined, and stays so after its membership has ended. The status is 404 if a group or a rule to remove does not exist.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with PATCH /acl/groups (the `ChangeAccessGroups` operationId).
+	ChangeAccessGroupsWithResponse(ctx context.Context, body ChangeAccessGroupsJSONRequestBody, reqEditors ...RequestEditorFn) (*ChangeAccessGroupsResponse, error)
+
+	// ListGroupMembershipsWithResponse List the members of access groups
+	//
+	// Returns the memberships that have not expired and match all given filters.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /acl/memberships (the `ListGroupMemberships` operationId).
+	ListGroupMembershipsWithResponse(ctx context.Context, params *ListGroupMembershipsParams, reqEditors ...RequestEditorFn) (*ListGroupMembershipsResponse, error)
+
 	// RollBackAccessRulesWithBodyWithResponse Return to earlier access rules
 	//
 	// Stores a copy of an earlier version as a new version. Subscriptions that were removed are not restored, so clients have to subscribe again.
@@ -18991,7 +19635,7 @@ type ClientWithResponsesInterface interface {
 
 	// TestLoginWithBodyWithResponse Test a login and topic access
 	//
-	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login. An API key or a provisioner cannot test a password. It must give `username` and `topic`, which must be within the key's topics if it has any, and the client is then tested as if it had sent the right password.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -19000,7 +19644,7 @@ type ClientWithResponsesInterface interface {
 
 	// TestLoginWithResponse Test a login and topic access
 	//
-	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+	// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login. An API key or a provisioner cannot test a password. It must give `username` and `topic`, which must be within the key's topics if it has any, and the client is then tested as if it had sent the right password.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -20800,6 +21444,275 @@ func (r DryRunAccessRulesResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r DryRunAccessRulesResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListTopicGrantsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *TopicGrants
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListTopicGrantsResponse) GetJSON200() *TopicGrants {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ListTopicGrantsResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListTopicGrantsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListTopicGrantsResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r ListTopicGrantsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListTopicGrantsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListTopicGrantsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListTopicGrantsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListAccessGroupsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *AccessGroups
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListAccessGroupsResponse) GetJSON200() *AccessGroups {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ListAccessGroupsResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListAccessGroupsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListAccessGroupsResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r ListAccessGroupsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListAccessGroupsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListAccessGroupsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListAccessGroupsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ChangeAccessGroupsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *GroupsApplied
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ChangeAccessGroupsResponse) GetJSON200() *GroupsApplied {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ChangeAccessGroupsResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ChangeAccessGroupsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ChangeAccessGroupsResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r ChangeAccessGroupsResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r ChangeAccessGroupsResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r ChangeAccessGroupsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ChangeAccessGroupsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ChangeAccessGroupsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ChangeAccessGroupsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListGroupMembershipsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *GroupMemberships
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListGroupMembershipsResponse) GetJSON200() *GroupMemberships {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ListGroupMembershipsResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListGroupMembershipsResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListGroupMembershipsResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r ListGroupMembershipsResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r ListGroupMembershipsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListGroupMembershipsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListGroupMembershipsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListGroupMembershipsResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -30150,6 +31063,81 @@ func (c *ClientWithResponses) DryRunAccessRulesWithResponse(ctx context.Context,
 	return ParseDryRunAccessRulesResponse(rsp)
 }
 
+// ListTopicGrantsWithResponse List who may use a topic
+//
+// Returns the allow rules of lists, groups and the responding node's common rules that match the topic, or any topic of a filter. A group's rule appears once for the group, and once for each member. A rule is left out if an earlier deny rule takes the whole topic from its user. A placeholder other than the username matches any text. Superusers, zones without rules, tokens and external backends are not covered.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /acl/grants (the `ListTopicGrants` operationId).
+func (c *ClientWithResponses) ListTopicGrantsWithResponse(ctx context.Context, params *ListTopicGrantsParams, reqEditors ...RequestEditorFn) (*ListTopicGrantsResponse, error) {
+	rsp, err := c.ListTopicGrants(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListTopicGrantsResponse(rsp)
+}
+
+// ListAccessGroupsWithResponse List access groups
+//
+// A group is a named set of allow rules. The groups of a user are checked after its own list, and before the list for all clients. They have no order, and do not nest.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /acl/groups (the `ListAccessGroups` operationId).
+func (c *ClientWithResponses) ListAccessGroupsWithResponse(ctx context.Context, params *ListAccessGroupsParams, reqEditors ...RequestEditorFn) (*ListAccessGroupsResponse, error) {
+	rsp, err := c.ListAccessGroups(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListAccessGroupsResponse(rsp)
+}
+
+// ChangeAccessGroupsWithBodyWithResponse Create, change or delete access groups
+//
+// Either all changes are stored or none, so one request can move a device from one group to another. They apply when the request returns, also to existing subscriptions, except on the nodes in `pending_nodes`. A user that joins a group is confined, and stays so after its membership has ended. The status is 404 if a group or a rule to remove does not exist.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PATCH /acl/groups (the `ChangeAccessGroups` operationId).
+func (c *ClientWithResponses) ChangeAccessGroupsWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ChangeAccessGroupsResponse, error) {
+	rsp, err := c.ChangeAccessGroupsWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseChangeAccessGroupsResponse(rsp)
+}
+
+// ChangeAccessGroupsWithResponse Create, change or delete access groups
+//
+// Either all changes are stored or none, so one request can move a device from one group to another. They apply when the request returns, also to existing subscriptions, except on the nodes in `pending_nodes`. A user that joins a group is confined, and stays so after its membership has ended. The status is 404 if a group or a rule to remove does not exist.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with PATCH /acl/groups (the `ChangeAccessGroups` operationId).
+func (c *ClientWithResponses) ChangeAccessGroupsWithResponse(ctx context.Context, body ChangeAccessGroupsJSONRequestBody, reqEditors ...RequestEditorFn) (*ChangeAccessGroupsResponse, error) {
+	rsp, err := c.ChangeAccessGroups(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseChangeAccessGroupsResponse(rsp)
+}
+
+// ListGroupMembershipsWithResponse List the members of access groups
+//
+// Returns the memberships that have not expired and match all given filters.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /acl/memberships (the `ListGroupMemberships` operationId).
+func (c *ClientWithResponses) ListGroupMembershipsWithResponse(ctx context.Context, params *ListGroupMembershipsParams, reqEditors ...RequestEditorFn) (*ListGroupMembershipsResponse, error) {
+	rsp, err := c.ListGroupMemberships(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListGroupMembershipsResponse(rsp)
+}
+
 // RollBackAccessRulesWithBodyWithResponse Return to earlier access rules
 //
 // Stores a copy of an earlier version as a new version. Subscriptions that were removed are not restored, so clients have to subscribe again.
@@ -30523,7 +31511,7 @@ func (c *ClientWithResponses) ExportAuditWithResponse(ctx context.Context, param
 
 // TestLoginWithBodyWithResponse Test a login and topic access
 //
-// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login. An API key or a provisioner cannot test a password. It must give `username` and `topic`, which must be within the key's topics if it has any, and the client is then tested as if it had sent the right password.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -30538,7 +31526,7 @@ func (c *ClientWithResponses) TestLoginWithBodyWithResponse(ctx context.Context,
 
 // TestLoginWithResponse Test a login and topic access
 //
-// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
+// Runs the authenticators in order, then the sources of access rules, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login. An API key or a provisioner cannot test a password. It must give `username` and `topic`, which must be within the key's topics if it has any, and the client is then tested as if it had sent the right password.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -33238,6 +34226,227 @@ func ParseDryRunAccessRulesResponse(rsp *http.Response) (*DryRunAccessRulesRespo
 	switch {
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
 		var dest AccessDryRun
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
+
+	}
+
+	return response, nil
+}
+
+// ParseListTopicGrantsResponse parses an HTTP response from a ListTopicGrantsWithResponse call
+func ParseListTopicGrantsResponse(rsp *http.Response) (*ListTopicGrantsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListTopicGrantsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest TopicGrants
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
+
+	}
+
+	return response, nil
+}
+
+// ParseListAccessGroupsResponse parses an HTTP response from a ListAccessGroupsWithResponse call
+func ParseListAccessGroupsResponse(rsp *http.Response) (*ListAccessGroupsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListAccessGroupsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest AccessGroups
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
+
+	}
+
+	return response, nil
+}
+
+// ParseChangeAccessGroupsResponse parses an HTTP response from a ChangeAccessGroupsWithResponse call
+func ParseChangeAccessGroupsResponse(rsp *http.Response) (*ChangeAccessGroupsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ChangeAccessGroupsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest GroupsApplied
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
+
+	}
+
+	return response, nil
+}
+
+// ParseListGroupMembershipsResponse parses an HTTP response from a ListGroupMembershipsWithResponse call
+func ParseListGroupMembershipsResponse(rsp *http.Response) (*ListGroupMembershipsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListGroupMembershipsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest GroupMemberships
 		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
 			return nil, err
 		}
@@ -40912,6 +42121,18 @@ type ServerInterface interface {
 	// DryRunAccessRules Show who would lose access
 	// (POST /acl/dry_run)
 	DryRunAccessRules(ctx echo.Context) error
+	// ListTopicGrants List who may use a topic
+	// (GET /acl/grants)
+	ListTopicGrants(ctx echo.Context, params ListTopicGrantsParams) error
+	// ListAccessGroups List access groups
+	// (GET /acl/groups)
+	ListAccessGroups(ctx echo.Context, params ListAccessGroupsParams) error
+	// ChangeAccessGroups Create, change or delete access groups
+	// (PATCH /acl/groups)
+	ChangeAccessGroups(ctx echo.Context) error
+	// ListGroupMemberships List the members of access groups
+	// (GET /acl/memberships)
+	ListGroupMemberships(ctx echo.Context, params ListGroupMembershipsParams) error
 	// RollBackAccessRules Return to earlier access rules
 	// (POST /acl/rollback)
 	RollBackAccessRules(ctx echo.Context) error
@@ -41390,6 +42611,132 @@ func (w *ServerInterfaceWrapper) DryRunAccessRules(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.DryRunAccessRules(ctx)
+	return err
+}
+
+// ListTopicGrants converts echo context to params.
+func (w *ServerInterfaceWrapper) ListTopicGrants(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListTopicGrantsParams
+	// ------------- Required query parameter "topic" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, true, "topic", ctx.QueryParams(), &params.Topic, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter topic: %s", err))
+	}
+
+	// ------------- Optional query parameter "action" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "action", ctx.QueryParams(), &params.Action, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter action: %s", err))
+	}
+
+	// ------------- Optional query parameter "cursor" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "cursor", ctx.QueryParams(), &params.Cursor, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter cursor: %s", err))
+	}
+
+	// ------------- Optional query parameter "limit" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "limit", ctx.QueryParams(), &params.Limit, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter limit: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListTopicGrants(ctx, params)
+	return err
+}
+
+// ListAccessGroups converts echo context to params.
+func (w *ServerInterfaceWrapper) ListAccessGroups(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListAccessGroupsParams
+	// ------------- Optional query parameter "name" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "name", ctx.QueryParams(), &params.Name, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// ------------- Optional query parameter "q" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "q", ctx.QueryParams(), &params.Q, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter q: %s", err))
+	}
+
+	// ------------- Optional query parameter "cursor" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "cursor", ctx.QueryParams(), &params.Cursor, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter cursor: %s", err))
+	}
+
+	// ------------- Optional query parameter "limit" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "limit", ctx.QueryParams(), &params.Limit, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter limit: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListAccessGroups(ctx, params)
+	return err
+}
+
+// ChangeAccessGroups converts echo context to params.
+func (w *ServerInterfaceWrapper) ChangeAccessGroups(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ChangeAccessGroups(ctx)
+	return err
+}
+
+// ListGroupMemberships converts echo context to params.
+func (w *ServerInterfaceWrapper) ListGroupMemberships(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListGroupMembershipsParams
+	// ------------- Optional query parameter "group" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "group", ctx.QueryParams(), &params.Group, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter group: %s", err))
+	}
+
+	// ------------- Optional query parameter "username" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "username", ctx.QueryParams(), &params.Username, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter username: %s", err))
+	}
+
+	// ------------- Optional query parameter "cursor" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "cursor", ctx.QueryParams(), &params.Cursor, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter cursor: %s", err))
+	}
+
+	// ------------- Optional query parameter "limit" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "limit", ctx.QueryParams(), &params.Limit, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter limit: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListGroupMemberships(ctx, params)
 	return err
 }
 
@@ -44275,6 +45622,10 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/acl/all_clients", wrapper.GetCommonAccess, options.OperationMiddlewares["get_common_access"]...)
 	router.PUT(options.BaseURL+"/acl/all_clients", wrapper.PutCommonAccess, options.OperationMiddlewares["put_common_access"]...)
 	router.POST(options.BaseURL+"/acl/dry_run", wrapper.DryRunAccessRules, options.OperationMiddlewares["dry_run_access_rules"]...)
+	router.GET(options.BaseURL+"/acl/grants", wrapper.ListTopicGrants, options.OperationMiddlewares["list_topic_grants"]...)
+	router.GET(options.BaseURL+"/acl/groups", wrapper.ListAccessGroups, options.OperationMiddlewares["list_access_groups"]...)
+	router.PATCH(options.BaseURL+"/acl/groups", wrapper.ChangeAccessGroups, options.OperationMiddlewares["change_access_groups"]...)
+	router.GET(options.BaseURL+"/acl/memberships", wrapper.ListGroupMemberships, options.OperationMiddlewares["list_group_memberships"]...)
 	router.POST(options.BaseURL+"/acl/rollback", wrapper.RollBackAccessRules, options.OperationMiddlewares["roll_back_access_rules"]...)
 	router.DELETE(options.BaseURL+"/acl/user", wrapper.DeleteUserAccess, options.OperationMiddlewares["delete_user_access"]...)
 	router.GET(options.BaseURL+"/acl/user", wrapper.GetUserAccess, options.OperationMiddlewares["get_user_access"]...)
@@ -44811,6 +46162,348 @@ func (response DryRunAccessRules403JSONResponse) VisitDryRunAccessRulesResponse(
 type DryRunAccessRules404JSONResponse struct{ NotFoundJSONResponse }
 
 func (response DryRunAccessRules404JSONResponse) VisitDryRunAccessRulesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.NotFoundJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListTopicGrantsRequestObject struct {
+	Params ListTopicGrantsParams
+}
+
+type ListTopicGrantsResponseObject interface {
+	VisitListTopicGrantsResponse(w http.ResponseWriter) error
+}
+
+type ListTopicGrants200JSONResponse TopicGrants
+
+func (response ListTopicGrants200JSONResponse) VisitListTopicGrantsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListTopicGrants400JSONResponse struct{ WrongJSONResponse }
+
+func (response ListTopicGrants400JSONResponse) VisitListTopicGrantsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.WrongJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListTopicGrants401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListTopicGrants401JSONResponse) VisitListTopicGrantsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.UnauthorizedJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListTopicGrants401TextResponse UnauthorizedTextResponse
+
+func (response ListTopicGrants401TextResponse) VisitListTopicGrantsResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListTopicGrants403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListTopicGrants403JSONResponse) VisitListTopicGrantsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.ForbiddenJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListAccessGroupsRequestObject struct {
+	Params ListAccessGroupsParams
+}
+
+type ListAccessGroupsResponseObject interface {
+	VisitListAccessGroupsResponse(w http.ResponseWriter) error
+}
+
+type ListAccessGroups200JSONResponse AccessGroups
+
+func (response ListAccessGroups200JSONResponse) VisitListAccessGroupsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListAccessGroups400JSONResponse struct{ WrongJSONResponse }
+
+func (response ListAccessGroups400JSONResponse) VisitListAccessGroupsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.WrongJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListAccessGroups401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListAccessGroups401JSONResponse) VisitListAccessGroupsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.UnauthorizedJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListAccessGroups401TextResponse UnauthorizedTextResponse
+
+func (response ListAccessGroups401TextResponse) VisitListAccessGroupsResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListAccessGroups403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListAccessGroups403JSONResponse) VisitListAccessGroupsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.ForbiddenJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangeAccessGroupsRequestObject struct {
+	Body *ChangeAccessGroupsJSONRequestBody
+}
+
+type ChangeAccessGroupsResponseObject interface {
+	VisitChangeAccessGroupsResponse(w http.ResponseWriter) error
+}
+
+type ChangeAccessGroups200JSONResponse GroupsApplied
+
+func (response ChangeAccessGroups200JSONResponse) VisitChangeAccessGroupsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangeAccessGroups400JSONResponse struct{ WrongJSONResponse }
+
+func (response ChangeAccessGroups400JSONResponse) VisitChangeAccessGroupsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.WrongJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangeAccessGroups401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ChangeAccessGroups401JSONResponse) VisitChangeAccessGroupsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.UnauthorizedJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangeAccessGroups401TextResponse UnauthorizedTextResponse
+
+func (response ChangeAccessGroups401TextResponse) VisitChangeAccessGroupsResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ChangeAccessGroups403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ChangeAccessGroups403JSONResponse) VisitChangeAccessGroupsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.ForbiddenJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangeAccessGroups404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response ChangeAccessGroups404JSONResponse) VisitChangeAccessGroupsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.NotFoundJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ChangeAccessGroups409JSONResponse struct{ RefusedJSONResponse }
+
+func (response ChangeAccessGroups409JSONResponse) VisitChangeAccessGroupsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.RefusedJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListGroupMembershipsRequestObject struct {
+	Params ListGroupMembershipsParams
+}
+
+type ListGroupMembershipsResponseObject interface {
+	VisitListGroupMembershipsResponse(w http.ResponseWriter) error
+}
+
+type ListGroupMemberships200JSONResponse GroupMemberships
+
+func (response ListGroupMemberships200JSONResponse) VisitListGroupMembershipsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListGroupMemberships400JSONResponse struct{ WrongJSONResponse }
+
+func (response ListGroupMemberships400JSONResponse) VisitListGroupMembershipsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.WrongJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListGroupMemberships401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListGroupMemberships401JSONResponse) VisitListGroupMembershipsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.UnauthorizedJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListGroupMemberships401TextResponse UnauthorizedTextResponse
+
+func (response ListGroupMemberships401TextResponse) VisitListGroupMembershipsResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListGroupMemberships403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListGroupMemberships403JSONResponse) VisitListGroupMembershipsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.ForbiddenJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListGroupMemberships404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response ListGroupMemberships404JSONResponse) VisitListGroupMembershipsResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := runtime.JSONMarshalWrite(&buf, response.NotFoundJSONResponse); err != nil {
@@ -56684,6 +58377,18 @@ type StrictServerInterface interface {
 	// DryRunAccessRules Show who would lose access
 	// (POST /acl/dry_run)
 	DryRunAccessRules(ctx context.Context, request DryRunAccessRulesRequestObject) (DryRunAccessRulesResponseObject, error)
+	// ListTopicGrants List who may use a topic
+	// (GET /acl/grants)
+	ListTopicGrants(ctx context.Context, request ListTopicGrantsRequestObject) (ListTopicGrantsResponseObject, error)
+	// ListAccessGroups List access groups
+	// (GET /acl/groups)
+	ListAccessGroups(ctx context.Context, request ListAccessGroupsRequestObject) (ListAccessGroupsResponseObject, error)
+	// ChangeAccessGroups Create, change or delete access groups
+	// (PATCH /acl/groups)
+	ChangeAccessGroups(ctx context.Context, request ChangeAccessGroupsRequestObject) (ChangeAccessGroupsResponseObject, error)
+	// ListGroupMemberships List the members of access groups
+	// (GET /acl/memberships)
+	ListGroupMemberships(ctx context.Context, request ListGroupMembershipsRequestObject) (ListGroupMembershipsResponseObject, error)
 	// RollBackAccessRules Return to earlier access rules
 	// (POST /acl/rollback)
 	RollBackAccessRules(ctx context.Context, request RollBackAccessRulesRequestObject) (RollBackAccessRulesResponseObject, error)
@@ -57308,6 +59013,127 @@ func (sh *strictHandler) DryRunAccessRules(ctx echo.Context) error {
 		return err
 	} else if validResponse, ok := response.(DryRunAccessRulesResponseObject); ok {
 		return validResponse.VisitDryRunAccessRulesResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListTopicGrants operation middleware
+func (sh *strictHandler) ListTopicGrants(ctx echo.Context, params ListTopicGrantsParams) error {
+	var request ListTopicGrantsRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request any) (any, error) {
+		return sh.ssi.ListTopicGrants(ctx.Request().Context(), request.(ListTopicGrantsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListTopicGrants")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListTopicGrantsResponseObject); ok {
+		return validResponse.VisitListTopicGrantsResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListAccessGroups operation middleware
+func (sh *strictHandler) ListAccessGroups(ctx echo.Context, params ListAccessGroupsParams) error {
+	var request ListAccessGroupsRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request any) (any, error) {
+		return sh.ssi.ListAccessGroups(ctx.Request().Context(), request.(ListAccessGroupsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListAccessGroups")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListAccessGroupsResponseObject); ok {
+		return validResponse.VisitListAccessGroupsResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ChangeAccessGroups operation middleware
+func (sh *strictHandler) ChangeAccessGroups(ctx echo.Context) error {
+	var request ChangeAccessGroupsRequestObject
+
+	var body ChangeAccessGroupsJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request any) (any, error) {
+		return sh.ssi.ChangeAccessGroups(ctx.Request().Context(), request.(ChangeAccessGroupsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ChangeAccessGroups")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ChangeAccessGroupsResponseObject); ok {
+		return validResponse.VisitChangeAccessGroupsResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListGroupMemberships operation middleware
+func (sh *strictHandler) ListGroupMemberships(ctx echo.Context, params ListGroupMembershipsParams) error {
+	var request ListGroupMembershipsRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request any) (any, error) {
+		return sh.ssi.ListGroupMemberships(ctx.Request().Context(), request.(ListGroupMembershipsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListGroupMemberships")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListGroupMembershipsResponseObject); ok {
+		return validResponse.VisitListGroupMembershipsResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -61937,880 +63763,907 @@ func (sh *strictHandler) PutValidation(ctx echo.Context, name string) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7P2JdxvHlS+O/yt1MHnHSR5EkdRim3Pm/B61JXqRLUWk43cm0RddRBfIDhtVcFdBFOLR//47d6mlG9VA",
-	"g4skO545sQigu9Zbt+76uT+Ppma+MFppZ0dHP48WspFz5VSDn+S0niytarScK/hcKjttqoWrjB4djU4v",
-	"lPC/7o3Gowq+/GmpmtVoPKJXRuHt8ahRPy2rRpWjI9cs1XhkpxdqLqHZeaVfKX3uLkZHB+ORWy3gTeua",
-	"Sp+PPn4cj+SyrNxETqnf7jCOtTAL1Uj4KF4+E3Y5vRDSimK5KKVTk6nRs+q8GAvTiKI255Uu+kbLXbTG",
-	"Jj+Ese0fPtw4PNOsj+57OVfCzITjxYJRvHzmvzl+81JcqtWG8ZjmmsOZOZUZzmtdr0SjFnU1lU6VQmnX",
-	"VMqKqwtjlSis+qkQlRXnjZJONXviB6tE5YQzYmrqWk2d0OoqvLVQTWXKairrun8OOJB0DjPTzKUbHY0q",
-	"7R4/HI1h/6v5cj462g/zqbRT56pJJqRN2UOD8ItwF9KJRk1V9V6VuLZAb8q6vnFhe9da2kbZZe3yY6Hf",
-	"+vrkN9Nef9eo2eho9B/34zm8T7/a+8fQ3Vt6J3ZvKz1VPTvrN0Y6oDNceuEuKitc1X9GqcHsDsEBugfv",
-	"jvqXw8nmXOWWQ31wtC2wG/SUmBrtZKVt31i4sWvty1K7qt6yMGdqZhq1fU2orWusybSulHaTqoR3sOWF",
-	"dBex4fj7Jo6YaddorYAdTC4r3dc4/rSp3U3U9tT38Bdopd1n/gJIeVt4dk/AObhSZ+LCmMuvrIB3RWVF",
-	"caXOJvBdZL/t0W+9JzKrsmxsjuvCEAqtPrhCvJf1Moxy0aj3lVlasZDnvXvPjfbQ4OHjw4OHWSos1TTL",
-	"o47L0mLvs0rVpSjoubIArqrk9ELMlbXyXDETXshVbWQpLqQVUlxqc6XFWaVlsxJEg33j5v7TcZdqJpFX",
-	"zWRtVRj0mTG1kppHXcuVKiezqs7eGMeCfoHO6SSbRTUVRouriwpu2jj8qq7FmRKL5Vld2QtVjsVV5S7M",
-	"0onid9zN/ZPnT19//+zkfrEniv8oRGmUFdo4MZduekFtW+IaZ+q80tiCKH7Xe2XzsHs26/GjRw8ejbcK",
-	"GH4N/Mgzy/AUz21ydYdne8koOek3G9z7aqpQDmuf/U5/fPiHHfZn2OgPVsXTXlfzKsPGv5Mf4HIWejk/",
-	"Uw3MvjFXVlSaVmHDOaIGs+T4aH88mlPDwNX39xMh4CArBNRmejmADcFjMB71Qc4XNTQiF4t6dWsMJy+F",
-	"/BUmLgxcNHizwFPEB3nGorJC1jX+YAdLJOvdm9mkrqxTWvUwPf+r57vS0lclir+VswIaFVKXYmEaN47S",
-	"8vwn547cdCEOvvnmwS2yaDPrEd3SbcMF6+nSlLt2+VOOiy0aNas+hOvKH+dxUGFQYirLRlk7FtW5NtCe",
-	"mEqr9kTxx4I4lLJC6pVw6oPbEydONo45VFUeFWNRQGNHBaoa3NYR8nmrZDO98CQiHd0Fe/TCf31//N3z",
-	"2IH6IKfOP7dNwfppC3dZXx3rpFN9TIR+HCwy4Cqe4DvUdKPkfMNVQncH/Z7QnlXamsbe/9/3nZovirWj",
-	"Azt2dWFqJaiHPXEsavVe1bRGlRVGK2EXcoqSRqNmSwskf6amcmlVeOoK/pVaLLWyU7lQpSj+dwFPmXn/",
-	"sdx8wzzc//bxdh7OC7Odf/H8WhxsUUvtbu088lDMbGaV65GW+Ua3RNvSiVpJ64i30Yt9i8XN3kTd4wFu",
-	"UnPC+HBjr1SjhJxO1cKp8hOpPjzITSrHpkHeuRrilJbaDSA4erBzZU7nyg+oTW/09I4U58xiqFhxDVHi",
-	"cEdR4iMM3i6MtgptXC9Mc1aVpULLEqinSuOxALmhmqJV6f4/LRmehnHFF7Kql42ivtavaLCW4AXdAEML",
-	"ArCsa3OFWxKsWXujj+PR98a9MEtdfqrhNcqaZTNNRqY+VNbhWN4SY/10Q0ELjriSVjTqn2qKcgzILtq4",
-	"C7idQUeaXkh9rkoc4Kkx30m9uoMBjkdw599f1LLqvN8l+PWpGCPmIDXMZFWrUqAN0opZY+bEAVhS2BPF",
-	"W+Wa1b1jYF6FsHIFV5bSwhnhmpWQ57IiovhBy6W7ME31L1V+WZN92qhSaVfJ2grZKDGvrIWdMo24aow+",
-	"p7vdq4ywl0DyF0qWqhHF/7t3zCzyXtJQQbIsPAhKTrjOPRPCJfkRWv/UlFlZUen3sq7KPboW6HVoHSZi",
-	"7bG2VyQKLRo4164iriPD90oDp/r7CM//CDrTqK6AAKpG77rMfTz6cA9eufdeolxo4V3q5ZhboE/PqB36",
-	"8JJb+zgena3ymgOfer4WSjWtbGX0kZBiUS/PKz3G74+fvgLxTdGnZlkrVAWlcOZSaVQy4IeZrOszOb0U",
-	"VjlX6fO99UsK2HRdV1ZNjS5tQlt0I8ADVxer/I0Sb5+/w3zGfjk7bcbFM2fAPaBN2pZnzertEskh3Ho/",
-	"s8Ju8dqonJrD0v7sfQJHI7s8gzU7U6PxaKoah2eDbr/E6DdaLOeLg1EwnsUrkrSgUS2n6qrS5//nYH8P",
-	"/v9wNB7BOsJPlVbi8Ej8DDQwhhvh4wivz2qK5p339/9jNI4uFd/Xx3fUgh0dHY5HVlnYOJgGXI086oXj",
-	"77g9i9LXUk8v1PRSlaiiwXzfjUdXstGVPsdPH8cdug1rtCZThHucH2Gxxyxr4HiWhB9r90brd3JY7hxd",
-	"zqrGOlGgBFBAS1bZsbCmQTlqFTW5vVHSzkazOg7klbF29DEMRjaNXMFnLZvGXKlyfTRxirNl4y5UI1qL",
-	"uzZha4KYVTVs2toTx2cWxlvh941CJqmNVpmFgbN+bu7Bt/fsZbW4Z7AnWd9bGHimIdICjXeplpuHvNSl",
-	"qqv3qlFllExbyjBL+6iUtSY2ZksfK2JzY1061zMlysYsFqq8o8kxbffPDR9IxGzXVKr8T7EfTJZI3V8h",
-	"4+ohwHhq+rvxzyQ98fHpabN99DY03EdGZ0rYpV0oXfb14Q9zf+NglbV40TZqqjQYFkCGa5la40YqXakS",
-	"143tm23mnfS8xjvWhgBfU/tlhSKbIMG7RBmgagLdpXICS0UtT5o/1Gs3SPfsRtb18+C3OtdJIIRx4HXd",
-	"nQyr7ofmSTQZwPr6bLuM3pJIgcJBWVZ0Ft4kzJdN+O1F/lP1XqHxw8xEAUIbGKHeqwbm4O1RBe5+Iet6",
-	"wlMqWvrezyjtjY5Gyb2z9w89WmP+SQvbnUnzudE0v1HbuMx628H+fncy6zohru/eqKPhbVHxxjyfrH+W",
-	"WAXK01mhBBZs2+TAbB6nxqudM3dZZ4Df8hPcLQpJxJvQ+wPk8ZUV4Obx0tXeditJDy3hrbYubYbQCS9t",
-	"psIMn3Qg36quB4qc0NFJ0gh8fhMagk8/YmMfE2Gpu0AvgKL5svD3+FyuxKVSC7RVk8iQ2vE8XxClArZo",
-	"hdFCaqE+OBCKagFCp9IlLLEhDwV4AUnlAoKS8N8ZClrU4d5o3SvW8eKu0Ugi2v2cedmbu9fe67ulX4DB",
-	"qnULkHgdzwH4DvpucFgonsvd3b/9p4k5vNKVsqJye+L5fOFWMARt6IFoOC/JzbAHcUXa4PeFly5g48+U",
-	"KOTSmWKcNJg7pSwT58aULqNIXZa9x90bydapftj6gNh0oercxqLp2AY5hGTZ9OZ13RFH+THdzapPIhh4",
-	"yw2dTOcyZN9L6smMtD+O4VK0HUwp8cD3X3lvmaTabAqOZZ9bS6vocvaqJ7mIeyS6zXcANGY0NRzd1FMz",
-	"nyvt7F7WppquDA6VO9k8zRPUq9dH8iMeULqPwP+Aks8Rs8KldWginCsnS+nkOIixX9lEB2eyOltWtbtX",
-	"aW4N+AU+G+Ylw63i+T93MRqDewNmgm1MWpu2if3DzOyLxsyfhobCVy+oRfz8BJp9qUfvWmvyt3hlJlII",
-	"WCZGUmukMtyI0dHoOVyR5AIX58pZZHdwV7I+xTOI8lHUhNE4fjQ63D98fG//wb39w9P9b48e7B/t7//3",
-	"KLm2D9flnB7CsexRLaDlYowcmRUMsk9JJ9R7Eml1wqSXFtd+iOk+b5/58QIsiCVdgGTvzHKzsGwZfsCr",
-	"tN60QlUWDZFeUGmUWzaa4+g0yfGG9dhUTrF74iXyMI2WWG3IMZq9UodpcbucZfSycByCN+mjHHyuIBwT",
-	"iG0CjU68PLw3ytH2MCZPxPTzwE1MZMKM7JYyEv8k9zAme5bfyKhZ0PZtZjV8rDICYLgmdjCQJC1u1Zqo",
-	"2c2js11zm9EWoxVcaiEjo1tZnaMuNHo0PZjtq8fy27MH5ddfPzwc0VMZO9rBqGUFY66bMLrkwEeD2d/9",
-	"rXMwDloQWmJRDRqDFmyXZ2Px93+g/e1/Le//xz9G7z6Cxdm/eTjO6U9olcuMYpdO/qE7Glk6iW2GumR1",
-	"+858iEjx0bOonSsIPXtPvAY5XvdgJodaOXme55XPT+U5GZQqZ8VPS+OUHVMkhC6Rib6c3fsOJcCbHMtg",
-	"exhE2GCSSAkyY0IIbGrHk5Jry4arf1gbLCoMUGCZ69mVdjLEtKTa4yaOtN5oLZ2yzrN/VlCDXoakSwxe",
-	"vce/SqYJcQKbWTnczzNpI6ulrZfrl1XC1VNrTXtMb6NBTzZKoINFnC2dWDTmTJ7VK1EaNCiVhmI66Goi",
-	"n5iYK/ZoX9cERNswTnkz7EfWzEMEOE7P2xY2eAxOKVIDO0eWHJmb9WTrSYACCupGyXIl3NomXuu8MiFR",
-	"Bz6Eol/iuMYxzUfv814j28F0jWauyk7Xt3XAQXeq9Hm0Wm5q7w09/D0+O1iI+c94emh2bLuomk0m6B1O",
-	"6PbzdE3SjxTviXEj0bfXcgvdP8UWuzJ/wjTwEt5J8r/RZbp2ZbbH0t2FlzOxaJRV2o0TykzCzcRS18pa",
-	"kqTZV7K+bZvMei0Bfkvaww6Sa/YuOfZBXUbTgR9vuVQE6eHzCr3eD8V31ZPtanJeP4axA9+6J+3oKCUR",
-	"/AWamrow/OTnt4a8yltt5L0Edpgcs4N/FwLYyFgS2zRpfcKZPfEj3N7742igBhYWT6AnCh+RstVaneMx",
-	"eXbhqvfqidQZG3ZekCWaPZMao4SmmLfWcURSsMhSYyrFzRVx7sP3m5W2Wm9lmHBZWTakbdLIaV6ytkZI",
-	"EhooEY8tcN5/1qNvK2l7eqcvNt98T6Q+hcc+jjkIcZ2DJEtMIyXxUH1YVI2ywxcaM3S2B3rgr/7pML/2",
-	"WrP6nCxvD5WZ5pQXoT2pP3MMHgXpIU1VGIY0q1R5JKQVsCPlvNLsWwNe0Jjl+YUoTFVOizHEJEgtCrmo",
-	"JpdqRXmn9B4H9ulzYVfWqTknhGqfQOUaUwtrppfKid8XU1cXf4BI5zRsDBOppDZ6NTdLW6QmPWhsNB7B",
-	"KEbjEXc/Go+mrobP/p2hIUWwRj9Qk/j3a2oX/z5eVH9RK//pqav9n8exF1hnWKcfbC7+qTH1VhJ8a1it",
-	"kjkd4UWjFMfhv3Te/KRmMzV1fkmhk61W/yTsVev1hztEmOYzGzRz4uiyVOZnf3N7TFjHnMJqamUndrlY",
-	"YEhMPz+Bw7kiZq70zDRTRSGoYMQDZ40bU3pCgeRdiKnU4kwJaW11rlWZ4zJZK9D6kLKrQyS0tjLbOKfS",
-	"8qzu87wx69nGqy7V6rq8qirbNLNozByWd2lzT+c9S7xpQ8kfVzMzpbqm7fOSGuSRiwK+KkLORFUq6/iB",
-	"+WAtKhy867iQ+mNSTkPy4Iz9Ys4kHh3YlcqSiNm+wqtwvjE4CZ+4e+cXurv4rLfvGE+DvI/95J1VeQIF",
-	"o7C6JoTezQFAgU4vQUHa7QTAO9Cht9H2nIg1UZnUhPPqvdJj+DBfWifUT0tZ4wBePosZhO5i71Mfnrdq",
-	"AfZjSsrDZ8Zow6LTUxpmimcGjFiN8vOA8RrtXd7VbIbOXR+xBItKcprd+ajN5YeX9DxlE/GHg3V+33e6",
-	"wpTcjsdMC4Ue+7qyTjRqbt5zI+vnbLe8p3RWDw4zlod1rbCr++EpOlHThlKV2ifFhu8D5S6ktVemKbfe",
-	"4/xu/9G9+aWNzfyabuxlWbnnhKNw48XxbWUXSGctFk8xLT/GdKoPjtKP/U3BUl8trQt5ydfTmYd7t+I8",
-	"NgRdrV+DKWBNF5gmChctAJsci7wR5oygsKNUuxgz2267tEEJgl0v26PLiss8pskQFTOqYfAa5cBk7pI3",
-	"Pj/GT4B0M2TYCfIEh/tI0cCxsQp8BR9WnijQkTWX04tKK2EvMIM9xkt5mmrrYDcxePfA7yS5IxAXCKrs",
-	"mMOukSFZMZf2UpWtkUlRqlo5th+FEYyORpDTsvdWXn1HkQa7jG9R5UcH1BF2HVe6PBLF+0OMK30A//WO",
-	"V8pyBu50Iw/e5w22wDzMHssY7E7M1PQGv837FSLvrqQNkXe3s2VTs9Ruo+9BLcgyxRQWQswqi/g3K2GX",
-	"87mEpDHbITBb6fO6BZl07WhB1TQ5nvTjBXmpiCt6rmPIxEJh5zehoplprmRTAo5JLx7M/7v3wj8FfxU+",
-	"68x7vWjySbaDNmi5rWY3HFxORP5BVz8tVcKWcYfygvANkK/WGusAvGWt6D9vMWiOTllux5OHqboitrs3",
-	"6l6Uw1eKHUqbjaJEy5UV1oiZbHyUNYpCRqOR2uNJdMSf4QNpFLU6ZCRTydF7QmL88XJx064ZXmwwNthu",
-	"OpFVGYCMN8YiJXi1zDRl4Co+hzIwjauLqlbtveCda7Fen/B/bV7SBy32o7+gJNrBjW5LJhRjDD7BSTR7",
-	"3jz0q8f3wKdNyKaBE4gGYAqcMNNLH6DtCXJg+v6aHYKf5IBcjwuYyFpJNC4TUK+8+rYHv64gNlxwEGqS",
-	"yMviERAZxR1U2i5ns2pKUecF+1b4TWbxZ+pc6jGGbXhPOBzVxYL4fq1mrhVgwjdthcwMyK/s5AF5Q7e5",
-	"hIXEC4TyZSv8gwcx1L4NK/EaWsK/Xvjm8NMz3yZ++sE3/HE8eiKnl7Oqrjs2HR7NEWIRuOkF/P3oEDNV",
-	"PNAGfDxAtwX9THGpB4f39r89Pfj66NDHpQIMwujo4OsH+2OGp0gePTjdh+f4UUZyGTVLrWmiBEuRYIaw",
-	"7ya0cPj4dP8b38Ka7WnL3X3Gk+fbO3u/+JVYw3sIGQtpFDfOYI7KW4OelVQ6GMJLILVIWjeZcb52XtvC",
-	"LQjJ5jjLABhFDlqfkO69hShsqRK4YUGjKbLTDbvdO19skR/DHl+8ff2dmNayK6j2z7APqyXJpLfiTBF+",
-	"RIBooXCaM6U0qEJTZe3gJV1ID/OwTghSMLlFcqisuJJVb553IPnc+IGxxb2wLo7VTw39O6SyEYSfOUdt",
-	"8Ey5K5hcgaeEk9yQ3ovhCgCdtjVbGnXmszwpb2eM4jMwr/d8/dtKX9qBSxrgbIaNK4A0eaYXz3hptIoM",
-	"cBi382zrbWjFf/OMWvMfmQ+++xh5yXa4Ij41TjRKljbvcfM+5GtcgAGTigY0Dqg91Og4gg7505hcD7jB",
-	"uavQz/gNYth2+PkWxrsbV910fGtzRR4aeGRPnBq870DzTVSkqdRTBX/7EzcWC2kpHIOpf+xJn44BtVdk",
-	"aXNzAMqOdNoTG3CKomHpyYRwgsdCfYDLvnqvsghfEIX0lRUFB1hMJCSzwnR8GosnsxT6Q7QZrWxUFB9i",
-	"BKNFpDYza19j8DB5QSo9rZdlhz/2T3yg7AiPmXnl/qUak7cs0mpvCZAKMgdSre6NH71UCzepjT7PY69B",
-	"hAauEbBZK+hBAvextM6XSi2IqtArtMIv4SPFWtxIq7lB2GVnzbYHHfrYlYR9pilsiQ+/Wky84fHdhk1u",
-	"kfwTeRsZFj7OabD5Gw4MIdN6Or5LC/h45IyT9SZzEzJbkgM05eHWNfaajW/tcTxQL9lNbKryPJMk+PlT",
-	"Dvr8kox1s3XzaWYn/ulWokAuRxB5Fr4jKgtMswLnDkYYFUegbTLHnNBDgKwLwXnFESHzcNYgeRGW7Hag",
-	"/EGl31eN0V4An9XyHFCoCPCH3kf2jZ87LRC7xdbRO0/2klRPk4sq5hdSG0PFFZwI5BIev3k5GiefObcw",
-	"fvGG211LXaUDHmL5w+b009pJsn99hrE0KPPxg28ejoeYymhf1vbgUq1scrcpD1Fa0PN7gAq6B7vJLKpo",
-	"X3xkhCN/J/3CSXtA6X/E/ysoQwMOKW4Xm7QBmIl4vUvaGMf4VRVcLmTzth28CP51dDS6WJ7t8Q97UzM/",
-	"AvDYUTDHwhMe2xOgixaNcQYibNlI8/5RB1xj72DPwx1BJKzUJbxInuR0Ix4dHPZvY9LeOvv4ydhcVl5v",
-	"SnmAvw7p2nwUA4IC+td9xJmaGwePmEsCht4S0sh50z+ZTXR5yrAg7YnkoR2PNd3oyJdpoB5VnCmlCaEP",
-	"7LsQbXyAm/OzNVd738nriDnYTHva0VTVY6jIGMtdX6YJxjMkefetzRJSa7PU053S6kE3v+zz8rUa98Cf",
-	"bYflAA89GrtoUv0U8gM6inMREp91B28sJsUGr5l9+mRpV6f+YHeC/VdZQnkrHeorgkDk2gqBWZ7ViTYQ",
-	"keq8Fea22tsFiN6ZRRuMfv0gX8g+01jr5a+swEd9y35WY/Ju7AOjOxg4g8BOh3HAsIBj3piNu3lzwvIt",
-	"3YC2ngK8U13lePNugwkNQaxUNmBIyXK1LUwIukJBDDh9dK2CLLsYFAtEvYyHzPhFFdx07YnPqg89mgvd",
-	"5t6TwLkzjIT+oR/oheligwtoBuC4mLz0XJ8DHff6UHuuBYkx46pkcH7GryG/+IwmKuSZl9EIhpx9Frtd",
-	"FdZJtxxODSf0eM4atkyT8OYhkgBWf+O+IYFlNg0nafsN/4G2tHFMX4MjHNeIJrMy541ZZjCiC6umy6Zy",
-	"kERReFxiCx94/SkEJQRT2byNPhuh6pM6bJhggkefJFiIV9KpRjSqVtIqizBFsiwjMlnWdHuNbR6PXOXq",
-	"PkrH8NkzJdCstJnYc+5DWmDfxTgSUdj7jXRzEqa0Jm0G0mBzZTXDAgn+4FxIuydeA5u6qqiUWEzFwmdJ",
-	"gZwiuBFmdKtpVSpmB16TJJJLzbrcBEyFGNxAzTJM6Y1vMtKnbzt880PoJK6E7+3jmG/iXODf5STvM36r",
-	"pko78nk4I+QU2q8VSOmhjE5A9ZHn4SI2NcbxL3XyRvCPpEluXLcNKSSFwl2PT8LwFjFX0i4b9MANvNeH",
-	"xOn56iKZeAFGeSMnVV2R5hE99wffHgIk7t7XoOE9eJiNL8zdBsdra0U+m7iolRZ+LYZN9EYQcAyIusEt",
-	"SCGHlYdu8+aU2bKuaex4qLidcZIfTwH7/ivCOzVG1LI5V9hq5ZiEWM0hJBxO6scmnLxUmmQ6spQpYCpo",
-	"i8YvGAOTPPgD/VuV3jDZUBFqd0m40rO6Or9wG1pHEoMwA+AfK+XSc9UDmwqm8m0c+i9q4cD0Xpvz4Gbu",
-	"h3qLyS2pM9M/H32Zx2h450crELhN45Tu8abP5YcJbk9/AQX8WdRolOo75iGSf30lesEKzXLTmod4s91V",
-	"G7ABTU3GtPyGf0H+4TOmd2Yh3/319FQ82tvPLWfPUkabdptr9AA14EOTHv3xpPpXYEWd1oAH4VudbeIt",
-	"rCwlYgw8cDQKfGOSO3wnxO0Eeugy3YwFOtMsOBUaGEwjXfQksCmQ7mt70VT6shvd1b/FNDSjJ2VlL3dY",
-	"7ujCM1rAuxjTtxOqZei9YYNIBy63MVfuorU/eFUGRhWpWXyvziV4adZ2adflaBTfFpuRQ8JT3uyOHMQp",
-	"uMn10vVRY0+dnBCexsclZo2DYgjfJKdnYExCF896fTD9xYLbFM+D4qy+tMbVWq/9LLfj+dXpTYdNX2Bd",
-	"l6TQBnULZo50Kn03H0apwR5AStQWcPOtB7Yjlaf+SI+ymSBrdgGniXElt2EUMeDLEbHrFqllBXrs9Xia",
-	"N433JawUZ1IXBEMQE+ttso/gM1K6nPDqJc+CD4CRbzKs1Yv3l9UUrJxnkpIrQ0PrMn0ql/Wo86H8AMjX",
-	"DmJDIVkKt5/qb1Y24ngUP3HABMaYFLilVHljixk4ZrZRyaGuRqs+LIJ4uD5GnS+WACvKheIqK3wTMBNQ",
-	"p7aDh/QDD+euB+zHqQ8OM2kg0I36boGEby0olwJN5Kzg8FsSUs+x2owOxvAZ2yr8jkdJlZAAIP54HUD8",
-	"mXetIQTqmdS9cn8IhvG44g8OHj14PARbPERm7VIYLz36IU430Mi2o4oxWuuZ8vzt+hD7YjB7anRE5fsM",
-	"dwwjFU2DgmMSJJK/fiCMd0hPrKZ3oLwpcroBXruk+JxqrvbEW8xkaT3DKVrzAbEFfQFy+cVNalp1ERTL",
-	"rfv8HPxQT+FBWHZfpmt9lRIz5mZrzZTugsSmh432T+KZcpIisGRdv54houV2ykT4yg735xDOCZu6MlVO",
-	"zYk4jLJSyHtuabBwL3JL4s0PT94+f5WnGxSEWXAdIO3S46yTDHh+ChObYZH7DO9b4iJ2aoEmr+TBdUG5",
-	"n2AkWY/S7+HZB46Rgqwyw2MhhH4X8EbzXtYpK+soEF5s6U/p7x/FpVILCQNfH8hflFrcw99yg4gwkaQl",
-	"lJVFZIIePpGUrW1nahy56eKIMFz3ffxAVhFOTQGZIwYR2xirk70CF6rZioeaLiWmtPhX8ghL/Ohk19De",
-	"5UI1vszEeqtQg2HSh2+fGhjgwcSukFP8exz7/2rfHH2sKKH31vp1Z55SfmenxutsZZ2VRVvqCwiOUa1b",
-	"Poi+Xlj0n4k9Rik4WF23C8RxJajb102pmnavqXyeiyG8g1GcuMCs/ChkXSf90yejGXue9bcNLd7YTRou",
-	"i0+Xot8feXgKX3fLkN962CHj2f/NY5J1Q2xXeXUANMTMkJsl2WSlDsZxvCYxV3GOSBsy1OxOi2H7alUU",
-	"mGsWSttQ9DIJGZvfKCZ3IPAawYjRw9klS2v9ZMQojQGL/fXKUVevjSVzFNVBRWs1JY+tlQwR/yWwSIiw",
-	"DlggVwohLzjf5QgK7OuPYIsEVV9Zr95RbKSXLs9MubrRUt5OVOoOQ9w5bDVA12468K8q6wJy7lLz3mWc",
-	"PcnIxgIL8YR0LlH4LS9usKTd4IRlFv4+gxnzlDityRXd7PNdpZcnl+9fi9YM5XADOPrU95TlYmeQ/rkt",
-	"gZijxBgOkGrc2q6pZJwkzHGCXAFLV3BNGOAjXJ9BlEqWolauk4jdklJlOeEn1gf3LHmfuDWvRwcwAL7y",
-	"9ZTqMjrI88LfdndYdGYBIxhjLywmtlRGXBqK+1jW9UARtyet8dQXM6TCeJQXmJYjigl0jbKmBncHSjzZ",
-	"/ca3J9INFwRjkGxf3aBOHJZ3EnJgp39/tygUZi6bkt6kKKWTZ9ImFcv9pWOdaSieWM3RcAQ/iOL19+Lp",
-	"6+9fvHr59FQ8ey2+f33655ff/4kq+a/YUgpXPmXhFEBJxQ0tqlt8jtf3UEGN4e317fjs/wUeRvegUxtG",
-	"w0c6QRPhTUTJAY2VcL2rJsF0wOOAC0SJTFpdIVzoYNWuN1Oh3+mHzvMN3oSsd92nvg93JWx2LuKcr+dY",
-	"pODy3En3fseIeNw6TEur7BHJGgRzg389pAgjilUvEu+Yq2rggurKv0+VyI1Vui+Urc+P62dtGo9nEywp",
-	"vMym2cG1PdA7aWzCV0LX4+ijHEZi/pQNNHlY1r+HPDrIzuqPIZtaM06qHQKNW5kD2wJDkUsEgEj24fhU",
-	"Va8eppvBs0/WLFUca3qR9EVUHcP10J1UXgbnhdju3Bm0nn9TzRlSk7F5QyBa2FupG92UzoNW3c7Dbc6L",
-	"DSX9fAaGwcg70xAeluq6DrL5OHnj+8Yl/Avz//WBwJ6LAmRRzMVBLW6G40mkLgFCNN7dQUC0vl4JShTt",
-	"2DbiH6Px6EqdTS4MxvtDYrkvpzcsrg3G/MS3BB9+VGd/psbg00ml/Z9vsdF0vonhoeX2k1dy5cFA/LMw",
-	"bTCsV/q8W5YzlWQxyA9dCWAShC0jQYKDztgFiG43XZ5BL63rr1lqm16SvnpxRdCUUUSfp+FUFUCREIBl",
-	"mRt39Gd4yV5RVRnSI4GDb3BSxgR8bpQ+wCLhwfcHmaeE5xyHMjQy0Q815uiHr56mPcajTl0n++jHkG4t",
-	"DyY270eVkgAe93UKgFkVCNqCl3JJu750cd3hlqLlo6WD7MFlc66Klvt3bV1hn6xyhVhq1KvAhqNkU1eY",
-	"K8NVx62JbtG2LuZRVr0eFDFLu6IykyUGBXEuDmW+ka6FkmxGc0JsRCJIOIuWIGxDL1THszFXoCLFGglX",
-	"IV0TXmJ3p8e7gVOz5iinpfVCCBl7UJtOgxFy6Ur/CQPCJkP4J09vKnXblceVOyQ40cCUz+vLcTbMwWgA",
-	"LYL3ll8YI1YJbs4Jd5+wFmDlO+56jA6d8L1FZuHkE/yWXhj8QOurwdj0ldEnPD7/ySzChzc8Vu/hoxHz",
-	"gzRu+vBclydh8PTVcVm+CGNm/6uqu18dl+VJey7h0db3rVN2c3usb+kmaSsR12l9OAE/twdUd7unPo0A",
-	"Wnt6I1xwP9J+GEBuPmCxeIXHdseaIV55gVsMATcSDjBckwEv6IAkrc0JWl1U+Ud/+evhd1//vx+fPPjv",
-	"Zw//fHqcfUcvckrUC4/neDlOWNWB+Ev1JIxFrmojy7Ta11dWYHso/z+RVj1+2FoCkGCvC02IIR+2y2N7",
-	"wAlxZBuRjr6yfgIhUh51F/gAHFla8X9PXn8fbKl+PsRcXbPUU8lRNY8fwrIMmijLwcPF2RgVE7d1PemU",
-	"biHOC+UJHqGkSLXsqn+pMg+pRCrEZBCFXwXJZjhdN8rXbM+Xct1OebE4+KIx5XLKs2zMVXbvbfUvtTmc",
-	"FhhirZyK+58qqztpFLWZyprLgjOhqJj2pZmiOOi+15OaLRjACH1u1N6lpGBNmvUdFjoSPy/FZl731IPB",
-	"dp0tWzBiUyknsTI1CgGeo25VDnCmUWebx3miatUTVvi8QvmqqEpLVhZZ122IgzboAEb8/X2dN67XPpWE",
-	"z7dOuBw0mMOzf/xwvGuU38eNM7/xZR+b+tQgMUPQX8qOoyDUkr0VL+wzNTWlKt/03QfH4qzSEmFn8YnI",
-	"9U8WsrkEsBGipKk518BEPSgnnj26CjDd4Gw5a/30laVqox7vVK9YDfAdIdFb6O/pk9dvY/SL+iCnDgFo",
-	"lZjLBaq8sFfUl7Qep+oNgG/0vUWiOkwkFM+AVylI02vbc8ivW8jGwso3EB7GyT+83F2wjsDvp2cIGvpP",
-	"vJdGP/9j5P4xOjo82Hv0cWckyGQ1YuhgSZt2Qxjnee5KK6zfVjDNLnjn4G+YFBtp7flCTi/zOaD/3BCi",
-	"apc1eyUWZ5O5ck01xSRTOogTmpbvy39Mu/Tf3WTmFvfL5q/VQNRYvVLws2tQvcnODE7P5ZN2wt1fv+oP",
-	"xgcMGD+RNx11ch65ALZuZqRN0yYw5DvC52azA4YPjmuX5gnamjkPgJRin54Kl6FZnrnZsr61UhJM4Bt4",
-	"3kkfIfAPyHyx9IzSLmF3TLhJpmCoe4BBtaPxAOXII3JaJ+cLT1JMbhhHT2xrXlnLFsDgz1op2QiAvEXW",
-	"F5D30DUk644rMy004RFA+ckd6wbmvPlDSIwmtZXE1uzHbhQ6zm9iLVeqfEZCVAdVsvTfHj7az9R9Cq/0",
-	"37n4yMb0tM54fasbxvpdjE2+hvZMKNzkJB6+deVSDWkb7IpnUXkuP7FantduU/zTqOVemLpsmSB3V3D5",
-	"x1Rlbamr0lG4AqmtrM8aQYl6WkjKLK0r6/bEa6wLBH9PStrmCTdvC0YK85gbd6H79uuOn1TNw5/aiNMb",
-	"aWsYVg1OYU19Q85QLoMzcPuJsx32wPf13+nk5cFl+ei0fvw2/khkP4LLvVzWqvGDORr5qi3/54BCrQ94",
-	"BkcHcb+4ejJt0WFYWeB375W9//X9aW2sGn18Nx7xDTA6+vu7oCysF1TeVeFp8aOM0hN6zZ1Jmx7KxIle",
-	"miuNpiICQuNAJW8nhyMi+Ii0GOvwiJrhSJnzBAS9M9JG2YXR5SDFu60/xWXJkxyh1JWM7pVh84tF/vTI",
-	"Raj8gLcjX5Z0lt4+PznFYkHvH3iQwFiFslW6kRb6RiWCls70BNdyAgTd7VgbFyJDIYjLB9kRMAY65kuI",
-	"K4NgUBWAiNhffaPYz+mFqaa96ELcH8uXFDIHHg0qVlVzYtUtl7IcxyDy3KD4x56S7+tIoR2Qju+eXKfm",
-	"NS19zzJBVUI6n7SV7OFLXMyV9aUL4djam5XnujAb0kBkgKeSl8r6msI+AE7CUU3hpCkUEg+6ZKjUG5ET",
-	"x5h3yplAWgXomspN+P5ZW2DTVOeV3oQiS2uLsGDKHUUyWEODHSMWLJWuduCORyE9lEmjGPkxz5bik8oO",
-	"lTDu6/oo36umwcTsHtoMug2NNqSZ0SDdhUoHSqcIBhs8vjxYept7U7ZHHHNONXoDSfq4bcTMvMBQVztO",
-	"atJKDewOHQ9EvgXU/KZCpwzQzp2gaVMKp+aLWjqKaeD8dxxqe/UYAvZ3qJX4uOXr03tvXaXciuNCtmhf",
-	"umhLZOoft1KN+jKNiEDy3dJv1Ju50vH6aC2Emv/0YUICimrWurhOVaUMulY4xnOcNZ5k2H4POE+gVLif",
-	"qp4dCenTUJh/LnVFFiRcQLQdOdOoCRdZLfDkeByWBJEDn0KWpmQDnngs0FvIUi5c9V4V/nrj2jmycT7e",
-	"ljoi2yI8bT3sT7FQDWdwtwJswxuxQO11l7IPrRo2FQ2agp6IgGoSDy+O1kNOXLtzvMg3VeyTsBbI5K6a",
-	"yjmlu9mS69fI1ruNvsj1Cb/4BPr1y7NReLKm3dO9cqqPi4eknL75VZqPZQrYTGQkMa5mWcPW+1x4sml1",
-	"8MBIeYQh2Jx2tTERCJ/x44yCRrh/2pLAEJnU5lHeb1qhzgf6epMPM5xwsJF/d+8LDSwdDxwlIRRn0qoJ",
-	"Dqe4SWW7XVWh9grdIN7jmXpfTdUPNhsfUZ+bpnIXGVPJn7GYUBth/EKCopzgJNoLefjoMdnCz6bNauHy",
-	"1vcWWlqv0MWpW2Svq8giR7WY+G101WqlSg9cziUHPXxHPuGlH68/TcTtz9GBJ8TZChaCI9VSRLXbS3Hi",
-	"YJe4J5t3E5Dwn3svTXtb66oPGWIwDgHnmPrnBw6la9EgCIVRpdGnNmGRUPGjf/cj/ToZ2KhLdOiXJ5tD",
-	"6xloDI/wASXu/GfMjwRuPOdK1husEzsDPKgwx1yMMsbZjMEATs/t4IJZ39Oc8aN37waYIOKQtjr1OwAU",
-	"3sjAk99MCS9x2TtUQGxjdPTw4HB/n4KdRo9Pn/34fx+AK3+ziYrQ6lF03Y9Yn/g3F7+D1n3xO0ps2o97",
-	"DoAu+8H9AzT3bldXJ1FSb8m7HXROXoYcp0WfLgiQOPAi+G+qJp4FeD9vAc0B3KYoxmWzgmvu+sVlfTg2",
-	"rUW2nbX6PvkGg3+KvMYoLTVzVQZOa8F0o9OVV94qdus2koS4hmwKPa7QgONrLMCQ85sSaHXDoUxbsT5a",
-	"Tq7EUpMFoifFZ6043BTgaZHZtU9DrmDceOTLiQ2Mto3n+mnoJn7359Bh/O4kdB2/4zpz8YsAt5u0Hwb2",
-	"MZ7mITtDUegetSvnItjCHnkDDLUyblVl4Y0MiXfrzUf28vNgs/GG2DGfROQ5r6eklGADOwkLlQxjCI++",
-	"hfCkdoO3IqLG1BsPgZGEAWcUdxnZI9S/1OewiaCf+9fE71nqB8PwxcR/XfxBmETmfPms8xx9X5XFH9KI",
-	"+GQsEQtk2CGKU7RPVj/Edlrfk3vy5TOk//jL99RId7vKZjVplhnjylOyXrI4xAgS4A/E2CXCRqDMcQza",
-	"6Yb7XQP8IOYA5NzxtTXAxFN4HcvWMgxCqw0sPEhtRnsvoOXbYIzDVVxxs2rijrEOy/47oeO7VYPePQvR",
-	"VJX1tf1symUx6JGn7hNPbrQE2u9Rp8o77zSmWMaht26zjUHx3RhEgqfzX2w5cTSoIaAJkdjeJBkAiQxH",
-	"StRosZwvDtKI/KPR1DSNmrp7F6axaj2QLCJGbtL9IJE21qFiM3NtbPDpBV2NDdM9QJTev9K6nsWJIfSG",
-	"YHIrk87IlnslW9iEvtpkEvMizwgysnLY2GZdc8uebk2z2Pz67Siu61PrrlxSEBJWfUANka0JG+2CQZHs",
-	"NhPlSTrhdaqEgmZKE25qeJAb2Z0au6QHU99Eb36p74hWNsKF5Zc/vnJL678hUiFakEZkDRqN28wCNHe6",
-	"WycQzaFKav8WowbCHL7YWpqd+W9GhME4ADiCVBkDZG5Ld6QV8lxW2rr0hswT11CJNxQnv0bYQXtWmwU7",
-	"m0TEDYx7SwX9qB0ig1Jl1BI9PlKCQdFr98qVuEF3SirBFORkjEBj83WQmgjMUGlBWHfsHTU2Cjn5sdyg",
-	"Em5A3rveRCKGXxhiMic1MPrEb9h4QCXe57oMkIxrpWPMQukIfjYLEpLNxKpG5KboRdmGGRmq+AywOqPd",
-	"nyL95xKCdTBAyJueE+d/0DdIf8hihibnkGc04QYmeI77Nk+bCZde7e5cRG9vIfdiEJtWqhSSpWijpyqE",
-	"IYjKCjqdmW3dveDtOmynUB8cCLh13rI06XP/pgwvFJDVBpPelHY+6Ihe3xNPVknECjI/LWSJxRwpkcsv",
-	"StwmXI2bSfR9GDkL6S7WpwRXyg9vXwn4lRzIP6qzE4AAc4HG207A+7CKN7hUPIpnbLF/N7pyAhkavMch",
-	"hBf8i4w08eBkz3QwiWdtphGxjk2mfRW0psA1KMu/UQTgHyLvtYKsHNhgqlS19w/9D/0/AnoV/yOoHJX4",
-	"H/GdkmDxEP/zD/0/9+7dC/+DZwvvdeDhFOJ/xMP9ffE/4jiGi3HkHDFyfHxP0Ns8lAlaC8KraMbk+F/J",
-	"ePKmSTxR3OZC1XUE7uEYMN+0HxhMDUsvtds/+esrEX6KsHNwOUAoVhhfzBCl9w/4/WlM8EbDWDLHq8bo",
-	"c98CH6mJ52ixlWOvkvvQeX605ZcJyGCEIeCjdBiYA3aRGanvb2aaM4z7oY4e+OHKusbSk42pVQBKwSXD",
-	"BkN1N9QLK0T2X1TT8OTUvA+iE260708bN0H0bOrvIfdHhBzXlbDNO7seOk3frWw4yZ5hhef8WkmHHMC3",
-	"N1fuwpQTGAoTATX4iAcDz2JbuIh8/+A71jchayzMOMFxWnr925QUKcl5aVWkL7BzxSeP+WLzM1cLhJjw",
-	"6H4mbhEsZS0Xyasee4d/seGWtHBo519ZfsC3AGOdwGTSNtYDCun25FuKKpqTXkVj5K2GqZ0tq9qJSvsO",
-	"rJO1mrBrP3ZCbvrwNWfxateQnThx4vvQDxLunbIu1hqiLtBMNplXFgXjdCJny/rSQzAiaYXlyFZ00KLw",
-	"GP9FdzsZTmZ9l8jrMcYq3TO43wGdQ04vlwsYOb/mWyOMydjIiZkrAAoVqrYqyUmA59J3JrWxLr7GKdGX",
-	"aAZhRk12GNtq0BlzCftC6T0V+XG4IFlovppXbsLYI+ni4Q/QJmCgymiBVB+mSpWxgeXivJGlmvgLK20j",
-	"ogNJP046dLWcXtJUZ0q6ZaPibEFH8Xn2aVtEfVAMRjXvQy6+xx2C9PyvWO8aEz3ZK9X4iuil8EWR6eQD",
-	"tcG9uId8bqqKGHmIpywypUkoHN4kp/l70wLTIp2Mz0QoKya7LG59WqeJRkSbSU9wYjuRGGWi+0YWiE5N",
-	"UTYTurOxvYND8T8JOC0Gebyc3fveaOW/4qM0V2FEzpgJZqNSE57J45mvbKxU170L4QF85fAwfQVYI7uu",
-	"4wKCF4T4y+FD3Ek/4XNDoL/wO8ZjYTEJCngGRTSCejZLH62FZWnT0YPK6WUG2qDDbz379xjOMCwgfZjO",
-	"HMtd4rKxlh7nRuIYNPIoig9e3vXiUZjXT0vTLOf0tF+4uXKylE4msD6eAKXzdWwgApW+xRkSHhMEcHKg",
-	"WIu9oz7Q7iQMKczHz3+chKk6MQUdW5Xh2hBm6Tx8gpUzoFRYfCVd5NZmsWA25/tj9C586WKJh4hzNPJ9",
-	"RYLe2t1Sy/eyqgFzLPZ4HCK04aBXU+YYacMUUxREArbBYKuJ+6cjUMYqpBMWpNcEO3ykheQRhCCq6k4C",
-	"StJSECgwBqMrPGB4UCoOYKdw248osLqWC0KaoEuYnInxvkTwsvRySxqM+GZ0qfAfeFPA3ylbhwF3uDR2",
-	"+09fvyrDU9BwxMwhWSsfJt49efhIUGfC6fBQazTSZL/9AiB549hTvh/jFCeJmb3NjOkLZB6DIdtK9ZLm",
-	"8TbQBHzJhWO/J7JIHjtJKIMebFEHfPUioRD4/L1xL5hIkqZfJ3QCX3+HtPK9cceBUuDrY9rc555YaCg/",
-	"WD+s14Fm4NNbJcvXRDbw8QRI52+BcuArhB35LhJP0kcKW1eqV56G/IdXJqzOKyClt4GScFZETW8jMdF4",
-	"wu7BxzcJUcVivaZUp8a8YrJK1vpFVftvTo35TurV20hb9FygL1rov3oSo9kHMuOdSkgtrJ0nN5rmeaU7",
-	"Y35GVPcmEh11ddKiO/ruLZEeqNjv84WFoxVs3diVM3NXMVMV7dhmSsUepztU/TvLVp43ZC5MQRZBgl6r",
-	"ljEaj0iWgtOl3JVpLuGkIvWaZnOBt57Cu4xws7lKF4bjbV4RfCRZkiSjgZGX36tml3z0IbjRuLMeM7rX",
-	"xNRXUu1YJJ/9PFiaa9mWLmPlHhgtpmi8z+RPhL4m0944MCqoyt2g1ea6ebhNQHL1xfuDeGoaX+s4G12W",
-	"osoNSNBn+xZD9KZ1W/oxi+LOpIFVSU3G6ALEj1hEecKrChUM+Q7EamJs542fOUwh+SbcPC0YYF9ZB09X",
-	"9njgOG8cvYOtfLkOs56iph6egsxNlIhKdT/Y7ES4XbU5p7hxSiQfeoIHxys9/7CopZY9QMvoh7LbvHyI",
-	"DNaIc+VsGxgDE5XpSZDE2T+Bsmk1I/WG34UDZBdqWs0qOjaealeKhBmGlW5QUrLLJl8ryLdnBxcMJNX9",
-	"XLkevINWqKJaDKfKE6cWW+PIqMlxWOh0BrndAlGBq0rdMP77ulX8sqOqzrOD2pZF25vNsNSVa7OupebC",
-	"XRPK+hlxGb3ReGQvZIMjTHKCMsSRDy/AnrZn+fypMctF5nycd2ql9QL602WRney5b7sfmgMfoZS436G7",
-	"tvDgfksNEynpiXzZdTU/4wOxTtJcgCv/2/a6Bgw3jJ0jgjV2tXu5g23lBNhF7XN2O/2NiYVG93rVtIsi",
-	"D6mtvXWUHfqhXQsbG9c5qWpG0+qlpxtffNjKRhSHG4PX/bmyzjSr9ZES5vjwsTKPyAw2D2+zLt2GzOJh",
-	"EuxcNpfDh/edbC5zg7OqqXaY5Qk9nmvIqUV/Yfsz5a6U0sJdcQb1kPQWXDhueRw2JIzZL0F2WzH7e31X",
-	"Q6mNAUUtBvAtSjL/ym5gT/jLZIi6QWNGmvdKx2W2ukHBKdYl18NmRBQKrW8Bq5sZmv4ichLYLksqiBAr",
-	"NKXm5oAN0NUMfZ+EBA794daAYynC7JtmHVFnk1GGpvzU90Ef38ae6ItnoT/6fOJ75deTvumb73EEH9kQ",
-	"ti2KizYRjZm+oDJGUUpgs3D3RnT7yqHmgxHC3gWRAfhKYkrSYKYdqgB1VckQjhwCbqNnmzZhnNRP8BgP",
-	"3pzqgVViUQXJdwvOGmb78pmotHVKDsBWaldTSQh8HG4NL7uE6ce96D+uPULILmeW9nKjdMyP+Bzw7slN",
-	"Grvmoc3vYczxcqE4SVq8fZcl96vrZ7tlSfM1UkLvnhngSiBJ1XVbh0A3jFYVh2E5paV2QqNfOJby3RPP",
-	"EaxvjRyBSeU5jaiI+iACIWxEm/Xg9Y0djlp1g2/OfHBtXs+ehm74i1PfG3/+Lu2UvwssyDeSDIG/Ckzo",
-	"zyZ/plkN/qdZgmFzHCM4cqF/YQ0j8BVQMKHCdVWlxS5XOgzvqVmscpf6hbFu8w0Y+Qt6Zi1z1Dn8chXM",
-	"DeUStgEdr3W0Pl7X4FD1QEpEqEAYQOB+lL2CY0IAxNJgKAxDdFA+A/1KzmEiz5fPste5udKqGbok00ZJ",
-	"DxiPQ8q1aHsq+sB6gjeOiuNgv9013hMFOOOKI+Ds2C0/gNV1cKLUQvfMOXkJ+1E5tDT6Z1WZeXRu3tOj",
-	"NhIjq0XshcJH7ZgDDSJ6H65pZdOsJX+0eW6Y73hFtUhorP7PwQmPQL0noTX49IxahD+PY6vhI2csOtXM",
-	"81T0Vs6cgJ9jzfR0NuRzJLC1Dshl/7WEYGyT+No2gWTOXmcsIkg2byfoXFOsSuWEvQDLzoA8D7SlEt3y",
-	"vGPa4trAxp595O8UZhXrKAbyfNOdC0Y+pV0D4z9bJTQyNQvEdzlTFxVnndVKlqoJrCMsv3WirMqWz3fY",
-	"4u+CDJrUv4ChZQ9sI6eX/UnTEBwnp5fp+KtNhQl2yIA2dfYeqZVsNIUzEjPDRcXpJAGJSzRnXCVVnsB/",
-	"xvhGPMKpXEJwfPsapv0YjUfvDRkCuL/BftfF6pVvAj78zbjw9yvfFJyRxYDY44pldHDtDUlxItserhz2",
-	"kKPqv6iFeyKnl7XpwdyCQ8I18zv5BVTlN+ZpiVLpVaijCiZPT7/0c4iUnFN2SAh8WbvEQc3YWDBkRXiZ",
-	"5IzwoF+UHWldoL6riwoLe6iVwBrHGLjNKIeJLXigxaE3MeOZ0lVHMpmruWlWecHa6ElZ2cwherFscL+7",
-	"ko7RAl7w9X5h5v9cQllNcdVajt4A+i5hJHqJH0yONF5V+jJji8ZYCzObWZWzICZm2jazixcrFKzG7YAz",
-	"ewFKV7taKZ9HLGc8V9IuGzXU1LgFI0K6ZChKh8JCdaUvd6mEGnl7pgxfny1Snmdaaq3XzHgJIq13yiJy",
-	"uEJirecrWWFMkterWksc66/OlXYD1y8tktoe6JOVS0sVhyjq2OfuhmEsCTFxTZVhfh4UrBUVcKFk486U",
-	"dF2UsM6RD89R7NrA4fiSr7mJpwbxm0yZ+Pwwxo22hH4rs6+A3489xijJfeVV/R0XPb6pp1fW9ejdhvu6",
-	"g6nSYPB+u2HktWgy06vhbfV454/ZN08m+bXi5ynsZYT9+t3P3h//ETAGUUYv1E+i8LD+oBJKuNq4eMl2",
-	"Y0Qy1bFfTD/oTduUwxtgmPSD/X2f6RwBmgIUM/zicR0HIzX5XnN67StODdgYtrPOQbFAAywqpRZMIHq9",
-	"0im8cn+1+X7QopCn0CrQYhZKQ8TpcfydQFO18BE5eEf4qpW3IWFeO3msr0L5QvVVJVNzWYHyOPFWnnwY",
-	"Q2qFiuVLY4adu2jM8vxCyM4qsaIGA7hBOt3ATCycZh/hw5hu7AjzDd0AtwXi+jqZ4RAtNppWGIy0qNDZ",
-	"1QWyP2Cs+gv2p4xKtajNSvzTnIkDiDo3Wkyre5DS2YEKy5RFJPIaAarpahTiRvLY+WuJ5merPIlAbqEm",
-	"BATT4CkMmJGYAREyKrIn08/754Ei8EXwK/XUhWwP8CUmd80qXwkZXsf0rlkcFwdJa8yroDBpUOJMyMLr",
-	"q1Hfj5XoA3KuEUjDxI02A54shhX6VuOa9RHZW4qZ6kPeU3VJaS1od+ageNCS7KZ0mNGN8QBrpv+Nxwye",
-	"ueXYEVoSra7IYd3hAj3LVFRlQQJmAaFrE1yvvQFgIxwdkqIyPd7P4a3W2EogRCWtapWAf/CY4Wt64zbX",
-	"rUxbACxwdTPQFfD9zTkkb921uSPnPncDfDpx6NsxXGJ98lwyphfayHiXZIjkvYeKN3MYc9I9eb5+hD6Z",
-	"40Lqsm6na+QNXWxw2rTubw1JWBFnetPTx+AiOYV+UMq9zOHKv2GWgFmW1YxtWvgwoYVau7xx5GkLqayz",
-	"x730QXH7GVI1VTndNvXXVTmlBrqgQvntiveaRXQDjJPk1NWIbDDABrZ9XqfKuh0lYRLMvrLi5RufaEUQ",
-	"zGTnIuMj5q4Kg14qkZSyEJUVB4dfE25odiM3h5XXifSe4WwtQTDi/8Ba2rVxGK2i4w1S6kXhRV2KrtDG",
-	"15bnHMJ28PYgAbl/t1/PK4wqcEY4ZV3EuEjK2cbNBtAi/IFSvtEYipftOMk9rKxPKlPWJUFlnuRbanqS",
-	"YLOrFppEiBtCvkkRb/pwl/OH9RqLkk5nyyWdgf/LnIAc3o1P5drI9nlwoIezYpJn5gFOZNCFdozrd4yJ",
-	"rDkV1psstjRzCnvF0/uYmjd2fW8QihkvRcAx20AIfewqZs/FPv3a5fYPA9t6yuHtlgoSnJNOMho1H/kA",
-	"nxSiINE4pBo3aWRlVRk+TsE30pMLkL+do5eIU1gYebdRhIkdC0OSoJA9So7zAAZkW3AgCb6RXU6ufNu9",
-	"Cvptax1rLiWgxN0IZiUBxUW5EjDiENZk3cSMWdNwdqgqSYyKDYzhC1E08moSvyzSaKWuZqAdnHdfBuK6",
-	"xpBkjBMY403aYgVhgrrTaoI/vs9hfr3Uwttzc87NIJ4/PPz24bePvz789tG2+n5cmG9CbU0qXYKnN2eP",
-	"OhBzJXXi2eJXRWXFD6cv7n0TzINhGAfbeidPrVWTcJlcdwmBKiaLAWTZj+a7Yx2IXMnw79XVMQhm+RIN",
-	"W6EiYwnzg/3Dh1vVuV0EcF+Do+NQa5Ti4/cyXJ1cKIhzgKCTmxgN03s8ykVS650n3C+jJ2uIa7JF04xb",
-	"lFE3YQsX1V9Uxp4UKlZwqFsBnRGYAvxFgXo7pIAMX8TEENUZUhem0hfF0XBdMJ6HHe7DrdpgsTCbuXIX",
-	"ammvQZ95XWv3iAZZ169nCFG5ndLf7db8hhJ2ILCVhiCWY26FVQxuNJerwb4Gfwgj/u/jTdi/w6dg1bRR",
-	"PTl+9JtwhvCEyIx4rrRq8BqtZkwzwwT+4WNCVm43JY+SXoBxYtH7zZWcOAx4D3B+EAm2EHzoUVycQ8l4",
-	"H65eoObr6yvMuYpu8D/SPhHYxhihaRYOC86/r2xlNLx/pmxVqjZWtbsyexEsCW+7M4WInaxcX1V1OZVN",
-	"mYbPwGGjiSdv0AvF78CxFkvQ8WMw9KVVZMdA48vxm5ccG8JwWLgWbCdCsAtS92GWragSrpbXnhoFF3bg",
-	"qeMBfrj/7ePxcLzqB4fXpNGBZsB1JvxE6m7J7QTw1yHsrM+tHllnaqUj0SZ3A9fg8gi2g/0GiOVA9vYp",
-	"KtcpciFuQX0lVzboz0Bt7S1IC6MTMtpN7tFbukkGYXjXXs2IT+MsgsfVg3uK3P0D9JtXcWMu/LWZC0vt",
-	"7SBwygdPNr1aTLx9algY2hOpE8z+MX1OsP3x88s3x75RDNp0Vb2h8vmZ1P7+Db74pUXnLecWzJaEbhUp",
-	"Cxbzmjd3qDW3iwzVqv+2TWqauuq9esLAm5kDi2Uu16XevBHnhwWcrccPRa2cwyTGsjqvHKhzulSNnWKg",
-	"JaIIrRYXSrNpDhoThUMMSLRvYURz2Ta6XSzPRklB0NH/9/fje/8t7/1r/963k3vvfj4YP3748XejrH8k",
-	"1rDbdJ/TVEPFuz7obv/7loXlhaNV9H7YjTp1WpBpu+e161f1TqDH+2vcMPovOxxR1bWlaxXLPXT8b2l1",
-	"yEVjzhs5x62rnMXI3L228Hj46PHNgxCutb2fzf2Fo36X1xi/i+7EobvOqjfdfIs1raPXnvB4f13nxko0",
-	"lbL3Hx6OPsZC8v7X6by833d3SqseP+y/RwoeZsG4lvT8jZB8e5Jlo23x5TPhjLAX5kqwjy3JbuwY94sL",
-	"5xYFWZ6kDsEBiZTmr3C+610ri4Tr294WYYc9vf7t2N6ejfm+a3Y8v/U/Ryo/3Gi+2UHRatnmtgNHNErO",
-	"swOkJNNMyNCO2snO12Rv7Fo8vnbHKMM0WnqQEhm7Wi8ls0slmdBxz3w8/Nluht3jiL94SgqOzzbmmjk6",
-	"AeP08hCX88FfFo2aVR8oZZUzCNcSCEOYsvVQK3FNRdG1yHL6cw8zLFAlxoaKNksshDPw3aJe8Rdpdd4A",
-	"NEhQv8rPRXoljXNVYsjZVzaZBFmQ1g1FvzBe6sskF5Eqi18lM1xfnOQC2eeszGjFQOokCd4iMrP050K4",
-	"K6AOoGkKsnXVXJkllHfGigEH8NPhOH3hQrZqX8NmSDpBOgFqg4Ggk4hSRkIxDSbHRrllo+0Y8ZTW+h6N",
-	"v2h2D0cQHDayypXJOFUfnDd+4LOhaMDTxIH0TDpJmhe3lEqrP/zw8lkM1Q8s7Edup2KLKgUc42vMToCh",
-	"tXgE500q7c8K/sjLTlleHnbY51D67m7x3NCIItpOl0nTL2Gdiv8okroxKhm4N1NxvjcRk03qRU8X9//3",
-	"/eXiPj5d7Am+NmwMl0C3JHeIQAloZ0uRafoW2rNYZ6jadzIiTOmwnAcTDRVoBKRQIA5yXrN13WxJtyPi",
-	"6YQNhLNHBfrFcUT/4uVeeV7KMIVgDsSesmPfYqfj45yvuwOQDmhqlZWL1ioizir6E9cicPZbzOHxZn3n",
-	"kwhg7b3oEV9OEvraUSSLx2abY8NMsFjJjSTRO5O2UUieSOuBClV5o3FyexgVmK2vu89XHdGVQ3CWkJ81",
-	"Fgfx5zlbuw0f1ZQXkFH1sHV5wit3cEV1cYRo2wfQ064yvu2+O1TQTzu9mbTfHkJ2joD7i+6EniSc05Cf",
-	"irzL6ARlvNIel3zd9Vmdqxw8xDHXQVvOA+ppbLw612j4g6sRFgWJopYrgAvPmXQQcjoXNWPqpVOhgg/0",
-	"cvz0FdxGN8uA6UV5zS9dTIPsxjeluIoDY2P9Fp3Q82DzZUDn7Jbxj37603ppHRVn6RnKzdJeeBZ+KcZ+",
-	"//tI7sTjWnSTZ0O+z4DcfcjMnURAk1xeop9+QEdwUVDndH64FGPKosVr0Z9y4QzmFgMw+1BEAXye7Yt9",
-	"WV3YNZmwYVXAqQJivuomalaOq/NEbrhGfNRfo9Quq7bIp2pTJZvGwbqFeYekqUojHCyeo+DVAFswSRmY",
-	"iml3WSVvwO/bvbBftF7AciACEMEocN/Ih8Jrdzs7l09POan+FQAhePO0QKSloW03eDNujpDEh1LA2wgu",
-	"FqgWw72VfN9Tpg6byF7UObiEBL8lZNOZ9DT0dLJs5FlVV26VeuNmdqWnHu3/PQY7m9mMwiJNs8rGPZI9",
-	"b0BiMANNZPMFazVzm7hvCyepjdFAqYYw6TMFqzGYViAlfpcUPZ0FWOSVyWB/wvcCT9/Zytu6phhIvyPh",
-	"URcTjCbo7Qh/3bXl3utQG5dNNUnJuLJpej6DJa/Y4A64P1lex2rOAHqhmNweFifRmcl1g+yYLZEwFir7",
-	"iaSRJO7GWI+6In9W2PXod1Tznz5MWALO4rN3N593NBdt+fTND2JJKNJontgHCj0YDFIgbb6waFhgmIov",
-	"vGKdWYR9ac1t8wx20SHQh9YjOmnPrtYPNgxx4swEhtjP0Ag3HHGRqMy19Pg1ZtbFR6pmrft/YVtIZOmv",
-	"TIZjv1xwt3gxCsm1U7zKG1U8XFIbxiydlKpnN0/EajUYK8kOOLb2wjSup4TuRQsBhIwrhBEOZbmSguq0",
-	"SMiMZsu6RhOk0lNl22tJcgOXxNmBtgYgn43BjqnOGiUvMdqmKBVWHinh78qaWjr629+I8Pe0Npa+ZebD",
-	"8ZvKYX2ygApX2aQNIa2wxqBpr/IFyipnmcrYyBcEtpBig8VUNtFWlsXBJTrBMI+1ub9VU8bLC9AfEoUc",
-	"AS+N10A/hrGLuIoZZtksVWvkF2j8o1Owh0FP/yVa25CAob43joM4WNKmMzgWZ8sACKhNjCbihUIYSPq9",
-	"uZGHY7nIL+MP+H1q/Rpy3/WAR4VaOXis+9SdH7yLP5eI0hNBhPwfPQB5kJ9N4UAeQGljWKoipe2H4FQM",
-	"wshOr/WIAfn1wjQTHF1GLGyv2d98SFN7zXqljqhIry0o+yJDsVirAI80YK5Kb/nc2xhaNWiC9HQYTd/k",
-	"bpzSHJXonFgp/2kals435WPhMSa1KjAzf4BDVURQOLalIieX3nb6iY/2IbKH8eeWD3JlX1Sa09s6NlwA",
-	"1MnbQ3DvKWsec7gmkJdL1V3WfJf7D7/ZanX/aamanuhR/EnQo10XIYaIlqoRjSqrxuOUoGv8ynYLS///",
-	"pqZU/yXPpv9Y7u8fPsYr8b8+rP7VicY/PPzmm2029BlBDdGo+5aVU5B7s66rmXi9UPrlM8GQtqSrUk1Y",
-	"lUm3ykf/peiKYT28bwJ3BK4I1y2F9Be1mtZGXg6Dqeib4wls/i6Uo/S0WXlQWMcDr7ig6J54TRHcYQf5",
-	"9FCaYDIjcPqAGNQH2LFs6nz/foV8DdOekjxrCTJNPRrTtLJLwUVNO1HWsJl1FWOswdQz8Zx1dF+56f1a",
-	"TtVVpc/DH3vw0tGDET/N/HKENvHReHSpVpwKvYfpm5NYlNxfHiPf1P852KfE79F4ZKcGx8xsKgnmhqGt",
-	"x6PFoW9iejBEcjYq/b5qjMba3HgJzGp5TiEhIFXNZgoVh1B4YZ3rtRYnf+0UcUkKvnlSBzT8SkbuSqtQ",
-	"6ziO671sKkSzHHxbpVvQzwfJbb5A/2TUXMCtGnJJ83nZlb5QTR4138uK2njXNt4slosLYccxSYNQVbkK",
-	"cXDB+xoqGMZQOfFPU2lV3kgKvKRcruG4VEx3OWdqmAdVbFLuKAjDXJPGu6THvpbCzCQ6HRWxIbNDEV3l",
-	"VxemVp3a2ijb05OhvrduV2zLiCh9+91y1GwBk1erWHctSDO4Ji3qapP/OB6/TdzmB82omJ3USKXB+jLR",
-	"XjLaJEC8oYdJivKT78/k+sryGhhN4QRIeRQJ4y48tbcPGK374ASvKK1uw5jhsY47M960ZDbnJSGO2L/h",
-	"LVA006iyS52W8sfPVrBEMUwllmALtR/M1fCFeEoD61mL8Y4ibriiro/cExbxKe5yDsNnWmNS/tpa/rfR",
-	"rL36SL40/gXAQPagdpwrxrTWhVWuwFsesxRkDUz1/MKnxKANCUv9bjaDdH291zS5IUKwxWs9dzSWDXCY",
-	"mQ/UWdQktFY8Y1+6t8WFUug8gtId+2AnjPW5VCtvLEJbWcfbujvnLhusZZyBAAGRi0BFAke24xZcog0X",
-	"DVXyhpnQPOzNoiZN9rIn8oprFcO+QlF6B1fatsr0/rRy9ua5UeiQ8SFjt2AUAQvphLIhq6yR+OSyWiTL",
-	"mgLlkLrIZaaBQSTaYqXPa8UWQ+iDK5FB7Q5uyMzYug6EcqM5oJ9mM74PhafikaQKD5wQBuMA6oEmyKUq",
-	"TsMlgGC4LRux/Yqcnf4Al2pWaRV8sXd+jPOwIExtMXeU6vl0QrgSbp/1b4BsJbCq5I3qeyq3E9pCRxNU",
-	"V548/FXE2XF2pZ38EP33qWyEnEUci7m0l/GwkO0fTlwQ2efyQzqc1lbsiPeAhTdzydZ/USs+JDPjAdwz",
-	"46X43E9ANB8HJNh2rsUMtlFaInczCqvOVxZlc1FyIDFIM22XnH54YcSv6e4omxWoIx3jeaNQoukA2e4e",
-	"I3cDcXMN7HibGPcG8tjdzTCI8hWd3yZlnFPbuV1irNDejj5b3MbMdQCigJ6m+0zoLzAtgm/zug3aPLCS",
-	"jxMHg2zq4xG108ZyS37mKMn1H/JY5KmiT9crA5PHETNGOdFqjz+t+ldmud8w3g382vKU714/O5Rpsws5",
-	"VfesWkhCZWBohLFwzVJTlAv4ffcPH65113WcpZ7oNz88efXy5M/b7WQMWbz0qFVuxCvLb/YT9I3t19TM",
-	"xvKdfeEctJNgmF44MDv23G/IbxCXlqoBAI+RTTkwwmPnWqFvpHWnDXrZbrw43M4NFB+m1hNsMAtdWunK",
-	"9UYPOvXBkfD/f09efy+oGRZR3zTGmbPlLFSwB56jkHE/6aYlRSpVTvYUUHl+KtlKzj5VDOVyBqOAUdl6",
-	"Obv3HWQoFDcRVP4JtfHncrHIBkeFSWFJKuCpZRyTdVKXsilpMbiNjRUdEV+s58JEfzmnxREzDZ3z2wLf",
-	"3s1d3ov33AwK64XXiSXhVu/W97AQVghefd1U55VOudZmHpEQsQeGfS/rqpQ9ygsbQPwDNLelvf7UrmSj",
-	"PSZAu6tX1aUCRaKykPeT2AY42gGkWcDSsXcQUpNHHMCmxunZ7lB9EqbbptMYtpuu7la+AsDzN78HkgZv",
-	"i+GdLNT0UzM9QernnCJADsR3T8SZmpkGHUimbHOMuP+b2dIzZEU2dr+ZJ40ZlNZF27I3cBG4+s307rw3",
-	"L4DAnFfvlcacecy3Uz8tZR2r0bJeBzH5e218jt8nCA7vkr/3ju69+3l/fHD49cc//P9+t0n02ZGJ5GFQ",
-	"EvLYAtmxRrPrfeSNE1KfLzF7EIgssiMfQAu0QC5U3OyB4DXUK5DBaMwf3oQWYHCpArMuVsHXaSFXBLTS",
-	"s6qZs/vSG8ipbhnAiMAWJzFRaOHkykctb46PE9qJ475BC9pTsO7ljrCTedidFY8VjIKEZEi46qr0pv1Q",
-	"a29vtzIlSzc18+1kFof9mt8gRN1/9oAtcXavaypVHkHRA/AJjdFmhXEXRdASAJUCKYbiCkwjfnj7am+o",
-	"dO+HEGcy9suY5aPr88iVGP8navBcfpQtnFnjJtyE7CkvljqU52u/GcJrKUd2TxRgieOKoytfj6xpDPxU",
-	"6akBed9W730z9FpsBpPWrxJl0C+quDLNZVjY4OdIyka2S5ESBY3GI5ob/pnMAhQJHChGvcdhDTy5yVq/",
-	"8R0l372NfSbf/tDqPvnhhR9J8t3L1qDC9r5C8/0ukDM1v5HNru8xikMvxPN7jeL99vAbXVR1mN+6hH4r",
-	"JtXrKyKdQ8oj7T+JtFXH6Kov89Fwtr+iX+IHxNATnUYT+4iW3fjz7RnPqIUhvlBaCo+4FX15CYGybfYM",
-	"0bT2prVZlnuhSAFGn9ij+/eJxvb4vb2pmY/G7XdmpsEyqKOjEbr37v8HjnsdrmOiPKjuNW3fFFtENQvN",
-	"TBTYHpYMK+jBMzUJlwEnjoNcRcHFZ8qHto/ZdA555kLhVUcObxQRKb9NG+xqlTGKH97IKP5r8DP+4n16",
-	"n5mlfUYn0G37eHCrJrLOiJgnDnU5DJAIQTXoYeTwCaNVoF3vI83F3VwjkH2b54lQXti2XTV+f+0X4m5i",
-	"9p1P+aVcrPxdDTCsE9NkQQnfGIvE5mkFnlXacWixwLe6PonUTUKnbz0mILHjDwh2S8SbyjK7oiN3pqbS",
-	"W558WFtDxdkDSA8KoLcQ47aOsI7JaLh8i3P7026FGReNOauZaDJaC/lZk4mjvgeCNVogQnCjFomkjIUc",
-	"zhhIcbiw4ZR18PoGZCx4ZOJD6uxysTCNS4d3g4XNm9l8JgPRbbJcGyQXIP2bu0xiWzcxlGErp8q6t8py",
-	"kvrNR0X6emYHzeW2xL2os5O2hYF6IQ5tQFEYczkab5ow4aD0zTbUX900SdCtlg1D77npxaZEbtkCNoHZ",
-	"SE1zaeEsoSdwwOx8f1unlqEvVk43AVPQq4kBqMAFKXo44m6k0Vr5YSQbNOoN880pQl/Stvx1qaw3M7dH",
-	"GRD0MuJaQN3zLnb/bL7yumkj2e4PxsmJZcyHjALe0nCp+Xeyo4nQnGFAbEO4mXt9DSHMV51h+EV8rI0R",
-	"9Pibhw8ePXy0tfRNRKKKmTSPHz168Ghr5k9/bTIPGb6+hVyAYWm9eFB1nvAaT4iO2W7g6wfC+qsvy38T",
-	"xo4Cb5mAjvY66m/sO39LYkJVV+Gg3GDgSWurG1yUrWb6r40eQ3QEaCR+loYyVY6CdFTZU6oyzeLdXvpf",
-	"Ogdq/8B0353SNVsD2bZIO1aK/LOxDq0AILG1M73Ks9REc/To4YPDdsrbA4bBGgwht14PIJ1DK3kx4yeP",
-	"D6RwItnUbtbHkFe2cvdzOAK5+mR5NKN4Y6dQRrD4BHzAJWMv2rgwCbuDp3Il9qEcLfyUpgSYK93x2mw6",
-	"bn9mX8daVADXx9uQlgJmL78UKW4CzbFIgYeiGh3JRC6d2colY5k+Xlu/Fn2kkDnseazcHW/sBNR2fT08",
-	"4E+44FrRNOFYw3WXbfvmgKtrhWFptAwUnF+sNBM8S1pwmxMWtL/S8cR75GconHOhZInBvD72hZKPqdwh",
-	"VSSwDCBaWVFWkAtZCjlHXEuOw+6cIbmQ057sZ+nQ4tVq11/O+2gXoKx08qTPov0uZMlJcvIPjG88b8xy",
-	"kYsekc25so4QT3c4ajDsP0GbuRPHs7rd3nId5TGy1laXajOZcxTArxN1F3aSuwzrGeeaJ0yCoXym4Ejl",
-	"opvjD31slh/xZGn3to/Wt7ppSEm1hx2gIPzZAIcx4cHtAgZxc+51LeTuHLJcl7fxyYvhrpUPJkGUGsqm",
-	"BjNr9S9VtGZ8h5xwV3DWXp0mBY3rMvjx0BjiYdC4kV3jUGgKGNE7gBpvQeJutZeNT+QqtJmrb9lYEwLL",
-	"4TnKcPfSFdcOqKV1Panv161G1i/6m7oPwEzqpPi6ME2oG0IFA+EmK95X6goyghslS0u2LIeFs7gKHXmC",
-	"6CrkjbP4YlLbDpVE/9mib6+ADZLOcOW70ogz4y58OTJruD/f4lhcVtNLO4ZSVBhSLqd8/SIiEveYFo3D",
-	"PudSA0m0i84ZjqSQWoTCy5RxVzWtanTUG/aCvWMnoZZfZdNKK3jThymOGfXX+wTH7CGU+F0HVxh/s3iA",
-	"GU8Ixw53dEUpCXgweN1ww8Kixf1IIz1oz0bjxEQzHvHAScLw6zQaj/xGwAmDtgfGewBZ/c33Ax/eJH3B",
-	"5yehP/y11Sd88zr2Cx+PqW8m2L4U1+F1Yjvno7+Yase/83ZJPaw7dnYBPoZWjqce87jLP6ZmCSd5UCtP",
-	"/bPwXqPgYplsvF+BdPFy5ac7WFT4M7qoCT3Ci4bB4ye1ULKpK9UEODiEPkALyg6oTUqWE6qIFvEa16+G",
-	"5DGb95ttrBYIv1ey5rC0bWv5jB/9CEcFXDE9YTVoD7F9cY9OWUcBXHYstLqKwqiAIGIrDNe6nA+vqrqs",
-	"1XNoMUctnz3boDccn71F/ZYjJLYQyQZuNcadqyynn+ZtRk0WLu87MlOLSi+WzoqFahj0bKC16Dqh/fTO",
-	"oBqwcJLAee5CLsSLt6+/E9NaLnd1FYKXM/cc/WUBEf+f7fKTCfUuNS8tPNYpmJ881p8NgOJtLafK6z6G",
-	"AkWYCaZIxtIpxHah0rRiVam6jLgoC9nExYgP4/twgRFAPpDFJ8srIP+x5xmRD7T5TG4Rx+ESSFIPPHkk",
-	"PJ2pNyuKxVuhRyBLTgyea6oZAqiemG0Dy2sZ+ItrtYDvp1HIwqGIC13CRdiDqmHsLq5ipeaL2hfT7cSB",
-	"mTJjZXhBVoNKX+I+rhaKa80dCRlaY4qA1BGxaNRUlZhlad77iNVKX35lRQFdFD24342auklZ2QUc8kyC",
-	"6DLJXG+WOtR0V6E0hBeo8slMG5W5JIYIG6UyURCGvrddL7tmpNB3fz09FY+Ssl9HonhqtFPa3YOwe4if",
-	"Tor/3IPiP/Ad6yX3nmMRsHsvfRGwsSjY73TvBfLCey91WU1JxsbyYW+5Ntg9LGuWbkQk0WytqGIfWj+A",
-	"/xwWglFlAn/YE5kl/Ks5iV63RU/Jg9TT1uoPDjD0hn43+EPaibdDDxgAv5ftE2hxM4obPJF9tU+Njbkb",
-	"nWlooxVrIsgeAnXZVFrHEY1HgZJH41FtzjE4Qw+Nvo6c5YRai1+8TdqN374y563P32Nf7BCcbKj8PzpO",
-	"l54BKQIYpdSCaGmAx68vKbcl9a6bevCXkpNhIwiSB6nzVYHWpGCyTFOzKABrvtC4wnlSc4wElAQkMqsM",
-	"TGJEwgDjqX8pOMsyPM5c8eV6pRpFJQjKcYvFmQaiMc+HVwHoiNc51idLX7k43uy4fJRNcHUjeIK+qI2X",
-	"JMO1Sk1FCYHeGjjH3mgJ7iOpClbmxLJBmf3WbusBZR9VhuM9oNlGzfLW5+9auP5IDT5pI43Fa4jEtRGN",
-	"MXOPOlk1O43BXA0D2+6JGRnHvJKQPoJtxunliH/cPUV9nOBZVO/WiRexVdPyMM+/++v/Y54UEtTapFXF",
-	"IoSQx9O5OR614i/SuIsHucWLetuNMDGC/33tF7w7B2ksYdGG+cSli9F/1L3vrG8jfNjY2kw9osemIeIi",
-	"PTWEfzY19XKu+1l7pYH3NnKKPAml3YO9vsIVG0GS47YHJRQGh4aPKfe2qf159HBsXs4phxjw831reBtJ",
-	"xtDOTSJBIrH0yq4El9q99kEqJlRPkujES2e9SlKqhdKlF8rjsntNEPXidYEzuUdGR5gyuvdWprWBE2U8",
-	"rzFFQwIHI6yDFVUWLa/3QA5L5S65qBj4cQch60Vj5sdvXo7G4dMLbIDHmlQczskMecGTxEJ6IoHlQ6Wr",
-	"PMuLsS7rggg1D6gxziyxSg+IwOIRctN9pOOz0ZNspWAb/fvPLF2PyrOkOyoX87MXn0cXxt3/3c8EWlOV",
-	"H+OTUQL++C7U+oetQzMFW0VGJ89fPX96Kvz7Y+8j2ANtVByfoFZKd/w/RlZpaxp7/z/+MRI//vn52+ft",
-	"pwGK+oESh/sZre5WLb5Za+gm/KmWWNZC+zxTK6PLRGwCQZxCciCBacFYVPs+V4o8/FSZl/39Y0pzRj/L",
-	"0ioB8pGxTjz4X62yUHsipMNLNCGDVYFwH8EBhDJiDqhso3dxs0SKcXo2qo29EiLZsj3BeHpHzDvMsGqv",
-	"H1e5r0ALhmEX15ka1NNQV/QbJkudK4fuXkI9lqJI5ka7XEDXkJCyHzO2vTmFygFC+Y1izdjE9hv0VF1V",
-	"VglUaHvqV921fXyzuaTpA5TuiSpdIArU4Td+c8airM4rFzEuk6u/mNzbO6Lq5uCRPFNoWmfXugdgYHDX",
-	"W8Nh2MH22jVPg/0rWNhEpa1qHEZm07shBAyBSQjswpuZdqdH9pVGmkRy3EAoWbtwx9pX1bXFJKQwC2lJ",
-	"qC6NskeUCMPN0DBAHzFzlVIx5n3S7DRfy6kOy7Bhfr85W27tMR9gQfm+Tig7lYt8zYZulNxP9TbUCy9E",
-	"wb+n2dqeBfKfAqnLRdsres5YzEvual9cv/jJANhB4W8n+NuHWLMVLlS//71kuvgDJ/Ebq9gwQeJSFLBE",
-	"gd8UYnphjFU2hoxFlviVpdeSQHMZB+bW3RW8rpiygm5CcVZp2azCynsYFNibC/VBlmpazWWNE+ZnJhfq",
-	"Q9EKZPw56ix+EUZHo8VyvjhIQjuORj//YwRE9o/RkTg82Hv0kcM8MPqVBQV/eR+MPnYu/4FX/vqtfj1m",
-	"eA0tLM9FhhBqQpUxzSdZXlLY//4zLt/oCBfv3dpEt4R0d00tAZZ9g7GWDQXtBgMcCWQAA6vy+SemyXRk",
-	"d/KIxtW8FSSrFtvaCZFsLZbgql+3Om0qWXe2bJCE/G48ClHyj26L3m9Zir3W6UnkXU6nOUwTfA72N9dj",
-	"/5isS9LGQbuNrU1UOpcX/3apbTR4Bp/S1DRlGqHDKECVFVhUgoq5DLPt9IkTWPa/r0hLSSKrdGKhmsqU",
-	"Y4i2IuQTlIa0UiVpiFNVDB3LLswHiBjyqTMHDC4epscO8AHcKBTqqPGaFw/FX6oncLHweRVWrhCSGk4Q",
-	"Ps7yXMbG/oWZz8YjP82dzpK3B2QOk+ent8wOr8nTUnsgrVow44bWkzXYSDhbc3E7CPh1GUNodrkfIpVm",
-	"y4Zd3yuwDsLKSrfzsHgDjeshFjjnRnMwfOA56/ymAT/aEgH8kOEw+F7lBCahq2Qk/qINTEMxz9gh73NT",
-	"xvGJarJpbFQma7dqNH3VTV5r70LEmB6nFigRawAXvfLGXMqZ0Aaz71t0sh76A29Sqj2ZMtfrRG46C3wM",
-	"eIZh2D2r8141T2FZZuBrV7mFqrMporGc/zS+ThZLExEVfFS5Siq6pM87j71mzjisFJ4p5HSu9kozl5W2",
-	"RU9tJX2umkVT5bCnT/58fO/w0WNQfrKjbCsE2fYra5cqz5U9jHpLSkJYoyNra6E+OFCY8jgPct4XjPXs",
-	"+xNGooVL6eWbpEpCLPuQzsHr4TOzI6ofhHVPGqXVlaw3BGL6GhMaoTgbjKRqb16op+RXxO822QDEUtfK",
-	"2s5uhlJXjP4d3h0skmyqdT3BYkLD7154hbjT8HesqmcTW53rvvjLBGkw0sfT7/8ri3g1KPczkFxsPJCo",
-	"p6rWZNLFaI+4fXTWHAgbeMONUxPWWryBH+hEueXiOuWYWomOaNdoJzIi0lg+IhhF98lCWgtgwlsg75dV",
-	"7e5VrQwFQgvzFhluT/j28lYvpUuMSRi+ys/5ja2LG4v5rU0t7Te7+hyFtCHQ5ucvEHe8NxJ4A3QfF5pM",
-	"XBjDS3BR4nk+LHoYFjj4+pVnlT6ya4dAXMas23oyK33pIf1uiiK+NqgdInVdEkXajsk1TRLdA+oXhRdF",
-	"nRcRQ0HihS1Cz8SnB/tOI3DD0ifhth7Zux9dETbiBcw4C5ktWS/ZHJqZ+Z18xj/vQDl9pRrj9LM3H2ZT",
-	"5X/zNvlNvBncJFOjQRRsE0awVP/uZ2jnY5Hnlq4X7xl+8aKg9z9Yj1fW9ro3CsuNTtXQAo3Z/Q+PhVVJ",
-	"lqBv628jwOKEHNbXvlhTVnAzRM3LbjkmjAnY+/74u+d7RV+8w9hn5hXQAzsdkrbzcb846nXfPjvhy7P0",
-	"QB79zNbJl9+fPH97Kl5+f/paeD+9+D0l243RSPkH8bfjVz88PxG/Tzz+Y8FE+IcRlwoeLYx1540CWNNY",
-	"Pvfwa6qfi5gZ9yuT3sj+hZ/qjJF/y2HOeyaPbZIhdXvexGteID2XQR7tPXSyxevlKRv+3QSa1m9QM5fJ",
-	"1xswzPoOhseT76rIqi53O6DE43epHeIqVw9YUn8l4dNjP7RN87G3wXB8RZDrMh2nFjm4GjiJOduTXZ6f",
-	"E2ryrPqQ1d/ptLaLWcVfk8C4TATShVwslLYCxY3KokUH+dDVxeragPUd96zSpS3EXMk0IYmHJawzi3b3",
-	"a0DoFr8oLeb62KVX+TKxYCxr9ouagupnuODiL9W06oNDso7XzY8G0XVjru7EyziNQtl1xA6UtLAJ502M",
-	"R41ZOvwGsT9GAQwtNMLwPlQsf0mXbF29b9fN73MQ4EhTqP1N4Y1thK0bhcNyzaJtx4bqiZSc9HI74BA7",
-	"oz50ypv5SKrH5PoYAvKwMz5DzJoZikf3+bEbAsX2gDgQfkVH+MBRjY4ePgBY7/3xqKzs5YS//ObxQ/qS",
-	"wxmQYL0nFLpAd8LEzGZWOfQJnsuFxRWtZfIDtoOexAnS7ejBfjkKnyfB83j46FsCF4dfaJVHB396Mopf",
-	"+JEd7H/94OuHB98cPgwHxoZ+WJ7yNhLKHh4djQ73Dx/fOzi8d/j4dP/ro0ffHj369r+9Q+ZoFEWifZKI",
-	"4FTWZefVR6f73xzt7x/t7/83rrgk/JzDqI1yyKsl8OIR+R2yOW08l02EhDtux21fYGxlaIJKsqf53kjD",
-	"gOd8zwgSRmUao58mwi+9pOTSMyWkmKkrzhG2ECfZAa6rQoErruCBVOjBzWKMDfT1lRWH+6Jm8CGC7gHG",
-	"7xWs31ulRHGu3GQJW178oV2Zo7KihPIhpoHsRUqUqsuYYz9wuW7HAtTBeuNpU7qPiKWDbmIpCseyN2Bk",
-	"W8/DVe32Ue92uN/pzDtTBq44sY11vL8rYWZO6bRlUL4RJmpeWZu485ASGoWVnsOX3qcnBZ1UcSHL1Ls3",
-	"H/eluA0ceIvN3fKiBHaZR2Jvs871vklqC7HJw/v011u205QJ31afCabQgMf7zaPM59cE8dw5zO7FIIfO",
-	"hpxWbPorG3lnVvbxl8odjXMrXgS3fB3ECH/drVcWXtRy1cJLxqDyVq2IQbl60E6/zwLTuX3VaOAEMKJk",
-	"UtdguqlcF+zJ/alOflP8MonjpNlh2TGCU5Y7alXSDLiaPSvzEbwxbEHNuS54Jsdmp3xmkgdjsk38/ILa",
-	"oi9+8EF9mIBjXdY6WoA2uIgFvmihMLaaIaQ8uZFAtCcKruJTHLUpD5/2NbawDi9nF4uVclgTTL6XVc01",
-	"wSqXHLe0E7S0j4U1+AhnhstGeWEkXcAoo41HPI9YZQh119DlTkv7NmmXvjkJrdPnN6EPv9ZJTxu9Em8a",
-	"cwaPhShMbyaOdJSUViCU7ARTxDSBbXW9EuzSAJnrBvGbbOLxIkq8zpJLZv0eW7tkUhgQpLzkvhiP/DMt",
-	"4aR9K0euxWJGv2Z0K3ZtbOlGRqYEZDBnVSpaRoAiiqM0YTw+8HEN+qITQS57VKK9w0f/7UFcY0x50PG+",
-	"TuPL1er/7v/3jwdXL/9pVt+dPDyY/fW//iuJMfdKNCO7k2Bx8CATfH4f46w/jj8dxuVntH8MF/D7JMvX",
-	"+D0ceeCNltNU4EKE9jjDzQ7Ou//cCJxcmCc/gsL/zKTOiWoGXXCVXiqBASRkhfToNOL5ByrrwmA2qDFU",
-	"7iZ78XlwQr9IO1RgrbdikFpfqPWsry4vA/+bnLp6FcrJIn5DSGzaE6fGf2JFbyEtPjpHPb2RVwkAS5HD",
-	"VUeUoEneRzScbKYRXWhSSidzsbKDgbuHd+vLdSsEMJpUDGCU7Z0v3062fiFdkeUggXgfHn778NvHXx9+",
-	"u7V0hk9korYmlcdMWh/OQVcsTvKkfjh9ce8bLLrdApA42Nj78CVrGLlp0nMKhre0Fd7npWYMEYOBKbKm",
-	"0EXQJgDnFCxrjVooOTxUGwqJ8Ala3SRwZPMZzXjh8qabF2yWw2kBstSUFQMTbi782FDFwRlx7wVc59J5",
-	"Ft82+kCwTNSCMIVvFYvvrMcpbwgYv87ajK8lCN4uvnErbpXPRx52gONn++SH3u0p6I2+q3ZM6eztrgfp",
-	"9ajM9o4HZn1RnV8o67wYiwyAnHJjIcVi2QChNKKUc6ASvNC5WUrFHzwUu5yr3VaGxJtFo7xtISxTZdOs",
-	"hSQ9gAgXR1bNUhmG7d5GR7L3tovT8B4V+r5IdF8CzkITJ4HExtzeqaxr1fQaRqndAB4WDyGX4Qtnzb9A",
-	"Savqygf0UfsDl5fGzx7tDtNzjPZl121cHjwf5tSa8jidM41YCkBZXi72xHOG0PVMBZYAVw0skEafq4bK",
-	"z28PkfIVh+Lw14i2X4B5Yzi+f7vyQlssG5dWy4KLebjiIt+f5/Mx1vIv8DofyBPn8sPAVueVHvRkLveJ",
-	"RkRtUJ80nw1rC+d+a93xjo7sqxpTY8wmqHJtWp0h9YJydD3ASKz76fjHdasntcsFc5MTdMU4IOYqUGde",
-	"lNogNX3cvCZlN2OZqHV09O23367NIPy4qa5f23Vyneobvpv+7YyJTq1cdjoDE6ws+w16gH04+d+zhorg",
-	"gMXDANnZgdoPvmFiPjzce8TUeniAib+UndrXFFz+C1XSXsSUMqYwziRtvRwcwWvr3ZpRFuAay1AxEEGW",
-	"B2w4qlBxmBzDGU3JNN5rTLcBIz+gTs4Yd1zLfU+8BsItaKkLX2PHcjZezODO4LyGYP/1qfnZpCUiqa2x",
-	"R9HZLQsxZbK5EHVy52Xum5kowkbixWuVIzGHEoxnKbIPpulhbn1aVogs8eDwfiMtukgkgnC4qi7gfjxX",
-	"zttQ3Q7pyvk86bXLAdfpGldEIOUsuHcyyXSPtPHISCybY1TeQJrsI0fcA/yt4LVk4qN9sMoXs7eVPq9j",
-	"vEMsLbYu4W+iFQTdZSaToZUNqaKnniw4LRTGkNLHItkXyv0EigJZi+tC5LBgtmefq0zy+eB9Zu9A3tVn",
-	"jadxOM1hw6eIVka+FcFG0FsrkEKE7Wc+bvHBwDUifaYbsuHOWI+Y7otHykUYteKIWqFBa2y7N55iHYfe",
-	"meDIOr0glR3WlI4vXv/F7wqfW4gGqtZPTmmp3f1ih3rreJf5j7lU7BAtsJ753bSFe76ng0IpSu+tDBkM",
-	"B4cXiAFdPNgHfB34a7/ooJ11AaG/LvNZsGlQwfq6ev6bGaCQZ+a9YiWp+leKBfRof/+7J8UejqoTdbA2",
-	"roM/PckPbBN61uOHXfCssSgmHOl/73p4WUlQ+713Px+MHz/8+Lu8n/1mbnDhLhqzPAdCo6buF23f/Poa",
-	"IRj4gGx2f0S2BcHjOHKlX06SceQyIzcFRIdSt31FTHTVx9qpYZiqmc3qSqtxcJRhnSgMEMa1jLrjXF56",
-	"4ksGjTtPSZIY7muTECRsEh63C6qBfBXzlLH/Rrllo+044QycSMd2BxoH6cn5W4V2ID9L+o1t4r5PMlq4",
-	"NI4P4dIuZKPK1tTEolF9oeraTGozbZXvTQbVG1u+e2E0v3b5Gaalo0SpNIe0JJNgn7/gGGwbQJPwUvKg",
-	"jJDoUzmyMQwg+0iX44hcUFNeKvk6Im1mb7L09N3Yx5w0tsmymMHWv636y6d4f2XCQCgukwxNMghMVxem",
-	"Drn6e6JgW18EfuMvvLbC1l2j4XRo7UMTOko7Go1Q/mEljQI3R/8YPSofHjzcP5Rn04dnh/Lrx2fffn3w",
-	"bfntwT9Go/GI+woRuJNKJ6HO9JVZuuS7WJsZ7l4AVmIQUKqizsc/tpN8FxuCJf4nc6997xuDDwePko8+",
-	"tg4Kiz8OqQWWn7LONODVCVHQD7959PVjTLdPyevB/j5fu62RP4qx1aFZ/wU1DApujLdud3Z48PDrh988",
-	"ePzwG/653Sc0RMLw6OjvEVlWTlF09XkXDFM12h+NR3ZqkKpihvfSxzz8qvcF7oTJbFnXo6PRv4xWozH9",
-	"c5SD0gskvm5NtUEEIJEJceDpDrIhIgpjAjijH13gNkC7rHPxO0p9/9g6cxvVN2QrP3iXyRoFD4k47Qlq",
-	"DRt2gzb8IemLjW1TwW2G5Havj2tNwR/PPDy2iTXJ22aBEE0HGoNn8ASqS07MQIZAebQGaWkklK9CfsBM",
-	"uEbOZh2dfjscTG95tDZnyTzBfGYI5Z3gox8TTrQDtSbnesh7EMf0Ap7+6M//xih+v8iXSi3wi38FFxIu",
-	"cgJQMyj3snu2OsckR3fdxW6fitwZGHsGR3uQrtE48ja/3JFNRGJlptQvg9xG0B61dIOgvZR6NgKuAOeU",
-	"lrxSwD5D3sGYHXFVC3aF0ltMRoZKoldZHuVfBgao/hUH8kY139Pb4fNT30ycFttfuoGIOBegwC77CXpQ",
-	"MpOO6LZJNumIIm1Bois0rN2YW++Mp15Q90eqFUwSpJyvtykqm2+VE/4F1ieoBrgurH/eRu/xPsqHgFXO",
-	"I5CMY0VcGEOparlqJc8Ew8ohG0vm8sMrdFKMjh4/7DPqbL6WWkpPqn6SUeK6U89bbR7AOXlwSD63qbQq",
-	"i31e3CvGVIoKlQrvp8Mnr2fSkff+9e7vZNS59+7nw/GDg7xNZ+2e6ilGFAtusre7rnEfmVzGwltiuXox",
-	"uMOXjXUZA9kYvJmDNvM6V+StX3en/lJD4QNpZMplCvzt9pWlJ3zEJ9tLkE1G8D5ttOrM+vDRo9y9uMmE",
-	"RcPOmbDSez8X2sUy0phDMGM1tHjc8HpcB3ZFhdurzkuHklOj0HLssyhQIJtJAm3UQrYyH/cEdO+16zHD",
-	"AVS18s9RWmSoOXzFGObkI6DeuW4Fjttj8iZ+qRbAVCafdZKrIvNk5Virr2uyXi6gcLVj0N+EvgcKxYk2",
-	"OLwvZ67RU+cuGfBG0EF7zzgQaTKSpAAZv4s5ryB9Y/jm8CJtqcbb3/v1lrytOve2fq1Fjhr4eowFHw8G",
-	"3SKh40Jar/AO7sGr9es9dErFj4nGfTCs0VMlZA0H5fyCasHTWaIyI1OzWO04hj4F8ZSr+SL4X0uQLjxP",
-	"7AwVy8EO7D2VVYY8vlmZRQgSX2/TXMmmFEUikxQIXDVX0i4bVXZyxOW52RNry06t4XIPnVFX/Ng1XqWt",
-	"/yS6T1fvCdTTXZe1TW0fws6pGUcWmbKwyDKSk9CvZoSbtFfTkALuZRL9kKVQRZOOp41D6+AUWYz3M1px",
-	"XQtRwDVbjFMJnj5AeHIxx5YnQQIovLAJbzEwS6v6KmuBMJQJjSJULhyor/hJH9v/prb8F88as3jtm/Rf",
-	"vuWmYc3AbftKvVf1upYYaHtA2Fup1EI1m7W7GrpBvjC9qOqyUT2JprUfzvr51yGfuLLUXt6lmsRjd4wG",
-	"1lVzjJ9spFOpOCkpN+xMge+j3f6A+fcz0HQFyElOnLHLrfJrEc8PjGtzhFqXY2yYUS+3OMs6+GMvraOP",
-	"KjonmmD75PTZkjyT8cvBcaS1WaJ3mWr2RPjzDZvd4Vn4WJJ6w3SZbFCWc4RTcGPvU2xqB9/TcEtKEsCz",
-	"NtAvKexsV8iefphanPIpRkWtTxk9lX0Ob6ntFZPzoCkdo/P0GN/KF9BbKF3aSS4V702MfueANw4d4Hxq",
-	"UjaQX4uriM+FKrMoeBrsGFR6rYRWCg3V5Pb4BQfezHyAPgbdUqAjyYZacC9tnzaVZ2TMrj3h54HvExYh",
-	"e82xlUJO68lVVaoJfWsLcd5IlmRvGad1PAL964JxVDdPF2l3h/lypr3ieLK7RZj1RBopMkvnDV0um4M+",
-	"Mi7/2Sy11/UA7UMZgY1QoIPu+HytyJCuFGqSna2Q1LMon1ABMcWeA2VhIq9webWZYDnlysEnxGVC4cp/",
-	"sHAH+h/ITC5r2cw9tpz/Ep4DM6ddzpH5ny3tauJ5TaNYsE3qQ0/QUJJ+gU/DFwlY/oTB+hb18rzSk6W+",
-	"UKD5rFCQnZtmNQHbQg6L+914B/zCY5F89o4nWavGwUI/1+dgKdshYusYYgVQBmHc+VabCQwCHBnZzMXL",
-	"Z5hThLOkKpcb/Cd90C8t2qQyEm30EZ4RJfzYhZrCKsPtb/QGeBgLKibQR0JC06Zy1RSrNfiYTxiVq6Z5",
-	"KMWeAOOQOt+ohWlcQHwg5lIqR3OBJxhFZngs6gbpJywSPgPrvSZGbS3ZFIaOA6apl0mWKA0X8Z2ULkNw",
-	"+0JaR/tg0xzwYVPyNQW3zAoeGwDCDFwh2d14PMYhbNZzsQ3c0/axz41C7TTn8xigYe8oGdIQs4WCBlmm",
-	"Yl3Ks5UfaaLBDNRUBhqq8KQ6c/1+bmx+8GFWfgO32A7a/eVoJJik0+Qa2rlcHk0CZAgXDtKSXMgpMp+v",
-	"9795/Pjbx/sPvhmPCIgPG/FwkT71+/F4xOB8HIFDt9/Ieet56r77OP55lAFwjA2E162PH20HbL9LHm4N",
-	"Zp/+j4ca3YX4cdIdE3+mdffYr6ok4SZVrr/1zfpZNNMLCCrsm4nv3UNPtroPc+p+Dt1zGFvs/1Gn/7gM",
-	"cIWPjh49ePzN1/vfHhzuf/Q3dHsX93Obd7j/7dcHjw532rn8yodAp12WnZ2PGyf+MJ018JdyWasmmTnP",
-	"4eMG+M6P72IYwdHf1x44HK0X9OwpnnYSslHo9mHJbxBTBP/6D3054DuH5MhGoaMHbXdX6LXxvhzOQKCr",
-	"Ha1xS291uSaEk+dPfpR5lqMaUiu7+YhUOeTvsSo/qAmj8WihGmzQf4UCL0sPo1K9v/+7n/3F+/H+f/gt",
-	"b/wJQDyijxm0jlneOnXK7kM0StXG0tJgvxRFPBZnSwc2Tef2QPnTBlPBxH8JuXSm4Og5jC23vKyqIRVX",
-	"G2yCWrOA3sDePNgMYRWFXccK0vgme/M4mI7dC3pFP8IgCfOMJ+ST9Jaav0Fba0H50hN4Z0Ih0YWY1ko2",
-	"pG+foMAb562NKJST50UE6wmogh2zwnDl9ZZgUikHpTrXmOHNFappFc9MuboJZE+oXrPpgEIA0Vt8sCPy",
-	"zSvt3ccH26S78J7vNJsf0fEjx7NzjNXGMuafLWvMDAL3OfrEKXtgHE01tJpACJxH722aRtPLN1lkhsmb",
-	"hOpEmxab8e6+x2dvp6hmu/+kyc3s6iku0k2NobG960aPtYMOYntvSDXYQDRvshjwSgMq4BYzfRfyL1S7",
-	"Y2Ky4vfEEJnB1MUf8tb721utawGisL7N8NUYLrFoexp2JueQI9GnS9H6xMqme8MFfWp7HPaoj0IDkM/a",
-	"7vYVPEJL93Zr9CVWAqKHc53/DWo1ynxq1mevi0ZF1HMRN1RiMmIDJcCzNwV4hk6XjZp4IWYzgcf1i/W9",
-	"uYU+IADplHWAeu6fawXZjAWhGrPvIhiYNN/uHGo549qtiNzC0U+DTmQc8Avq/gbGbA85li9v9Typrfp/",
-	"T15/L05wCButfBnfgLU5Evjb3REAmUsnV1Vd25wlk5PsSBaHp1CaYZKsWmEq6+yTtmGbJ1gJ279W1yqC",
-	"15Otf5qmON8c+zVYmHmaHRJZO1ydxR5H6Ffe98ADNvOu42keTbJVNgedsGGjAm5kATEK3cAHCspgV1ZZ",
-	"WTanFYSGFb8g/SAif4qCxNqCvE0ehFiXrKX5eFJv5oW+yRjDDcIWYAsDoyTiGjyjppIv0kbj1y+5+dYC",
-	"el5wowIzG7w6OxaL2VAtXtr8Rq+62IG80aFwBd5S6UN7G43am6/VtK57mikaHTI4zs1UexuJDLG1GyQz",
-	"xEZ85H97SDe/EjffFKcJtq8viCjFm8Y4c7aceV4oIAEOIjvhscqGsOjbqLy6hmFCKvN59V7pMXyYL60T",
-	"6qelrIXzrLrSIVT81grbbb58KMoJgxA3XEJ74jUIB1eVVewI848jU2pkhW1ocpPcyCKw23W2hvFpaV27",
-	"UnXnOG69twiQg9GMqH1Mayc6ImskGWX0SsyBJ+M8doDi2IzFkYsASW7BLRpg+wj/CGsRwL5zsTuwAc1y",
-	"4TapfDIGrDK8vbjySEAkHbmgZTHuDQUYcGyHBwZKQtg3g99cA1SzW7mfKQKj4tPiX9/4ml8Dg3jSgmk9",
-	"FtjNwGjzNcyk7pJF06w2KJsXOLZioISZ13ufUtM+/gMe8pac4XCGPDvuY53ZUzHcJTgkURz3ERTzSoMe",
-	"mvO0J6XCv7J0quEs+UCAcaglJe3FmYG44NS1jvuClCItXo08oAvnEP4dDRFTmZffjrU4fvMSQlC/siA8",
-	"QL9UtTb0Cr/v0h/VBVzviXE4nLlUevCUlGxU0+0D1rjSM7PeyQ+W0UVg0LDPYCJeNOa8kXPLyUiaIqN9",
-	"7g9VfcXFB7u11HbcRsSgJaFCpeNQSYMc4GOh3oc83bkCs5IVF5V1plntiecY2B7s1+Y9Vbru5B1ymiI4",
-	"sTmhhGKMSDY+pSrFFl7AbCvvcxFTVxdimUx47x/6H/qUd6yywqoGAH+QzJ0Rb5+fnOJP7x/gShC+v/X7",
-	"b8XvcRzi+Xd/RXxSKxLKsX/IkQOx/EC8tn9XaeG0UiVazqeNKpV2lazDO1yrbGq0a0wtrIEEE5zSH8Vz",
-	"UDSBReNYOCKOCoLXnNtU0VGuGqraUXy4xx/Le/AQJ+7Mlg1yb/gqGJzQTwAN0HuggNzzwXV7IgbCMCjs",
-	"uXJWPNx/sAcji+eHYag8Mpt/itXzTpgGda1juvGcyWNPUGWcEEGXiGE+6AZ7w2sdpCcBtglcpKYxDYdk",
-	"wNqApV8UP/9jNDWl+sfoSOzt7Y3FP7ykyN98LDyNUcqTdWBHG3dr5HDIDc05kDTOwgPQWjNXhArDcw+1",
-	"urycIgn/DpZhIRs5VzDB2phLuvcWqq6Vl63iPYmbDTeB92dcxdpBJPTgZlnGpIeBo2GiIlbK/o/iR7Jh",
-	"F+ICa5fAxnowU4pS/NPz04KzYNyy0ar01fjQPAT4uFQaJ1Qdotm0xhZqWPvbXpUVRk6FHLx5RdskPU9J",
-	"8gs7lVuKcVhJXPe35FqDUtrAqZqqpDRT9HnbMYthxItaHAxJQmo0Ko69UE3LIAr4suDg6YhRyL6tPXGi",
-	"dOkxGoPJEWM8LghnvGGgYXyXFxRXp5oJbZAIVW0Vh/DDOyX506BhaPJ7oxW1eyT+SE03Sjoccae9ysVy",
-	"RFgHiWn3Qk0vA8XywGBXYNWtU4tw5bcTvtvEjEMNiM8H4rvqCbqEDx6DeORpOeFCGWZGVBUeoWRSTewD",
-	"PfPinDk7M5u5/HAPOi6SMhLimMo1NjSkFg0ck2OK47Eti/r+LBUkPGFIMBjtPcYmPFXAPVAESyj8jJvK",
-	"r4wZy4kfC5jo2Otp8G/YSDj/7x7ntd97IxuYfcF2/MS3XlZlinZBpNkoL+bGXEiKfd4TL9P6SVaRNQgm",
-	"WrxVrlndOwaPXBE4YZDBQ2GruWwuVUk1K1eKICcJ97/luCOuHGp5cPdtgoBnTMgqp314tP9AVNo6JRFs",
-	"8uH+w3YyaLhSAhuOKGm2qhWrSX1D5hH4szVjeaQto7TONsxj6q1g7HIymnPqEMcV+DkNDrNbq4CYtrd1",
-	"X7maWPDP5KFM0IveIKclMMZKixncTMzHcFKvpItFQwlhT5Yls9A98dQj78G1RsyUfwsq7cpn6sK9QAxR",
-	"Or4aYqDZOGbIwYUKcIdLF11ZTunWsF5qtC4Q08QO6cIZB+0ddg5v/lJI8UdH8Xh/JEpmkQ9+oDjDP+79",
-	"Q2MQzlRpi3YPjrE4Xsjphbp3uLeflHQfvfKyHBWLAwGAS3bs7dOTZqG0XFSQjL+3v/eAjCAXqFLcl1N0",
-	"qp3nMPff0hYzBeJ2fmV9cAYzQyagfMWyKo2TISkTi2tcaXH89BVIJ4oEajyhVq4so21Qq9E1gCn+WigM",
-	"7QThPrDHl+XoaPQn5ch9+TbUCCd6xDke7u8nhWPgz0Qmvf9PtlRGG8n2TA3qBlWIfFF0uwfr/nD/oK+9",
-	"MMD7P2i5dBemqf6lSnrpwfaXXpjmrCpLRYB4djmfy2ZFC4Ernp7u0Xjk5DmaoWn0oG+CZFvKqQshXh1R",
-	"d3Q0el8pTkdZ5OI1UYNPgRIxtwxUJaZAj5wSPD4CE0xQTNYCQQQiTE5CDiftRC9vi0qQBeGwRijHAB/o",
-	"x1FT1pmah5vAqQ9sFmzD302XTaO0iyPWxv+Nl1dZUiVJu9JOfhAKpC5RWfYSKPKhImjI90eCjMnFOnW+",
-	"Wa5RJ94NT0y5ugvC5AiKj23jQ6eYzl2eDB81s+mA0CaiFYjPyv52sv+xMfr8k50seOPb7W+QtbfsnMS3",
-	"BJPR4Z0DzqUX5kZH3z588PXBNw9zZxPVZewRGPh9WdeTJNqcmfkaj3xq5nOjubM7JIVWPz1EQE5y4hCM",
-	"7cKRb5+VccKwUMtMxSOU8+paxHjw22Goa2xibYNun0+s782nYxHrcXUbiANh6f9NGMSNqG4jZyib1aRZ",
-	"akrSzRW3fgpqr10D6w1ALR58gTzv6PDKJq5EY0+aC7n2mK8PNVUa4hxjYokze+J7BgSugpK/fpk+a1Zv",
-	"l/pT3afUG2OdfJ4blYaQOykYNkFZpVgyQFdf9lF5uP2N7417YZa6e1ZOLswVmF14trWxXsTtORVyWVZu",
-	"dDTSoMKONlyrW1g20Z6hJqycqZhni8erMXUNRr3+88ViMuHRcF0ZxeWxvKjZlZyzMvCVSvH3mwAAykXH",
-	"rGkfMWdEAFaIaNrts/TW1PUTOb38pNLpW79kv8mnn/pM3fC+AmMAYWMS+Q5SMjfeTsvgy6xVrng9Qd70",
-	"ZYCMhfQ5H8aGZJIyJODjyBCXFcMoCIeORAts16dyFNG1TtFltYL+o5UYgQZE5dggRpVvOmdUNmxCVmXL",
-	"boWBpA2aSyQnlVRJcgCMV5tkvJkbDxcnyk5ovmFjLSXy5LYzPgIrPQl5EB/H3UV+pbjKUFyg9oLgGnsP",
-	"V7IE3v/Eni1cbUrHgUlU0PZPS9WsYspaSJYZtWNSKNXes+E1yP93X5RMyiURf+MKq0CcazYnctTh8e65",
-	"oBP/KPy2aMz7Cu4+1WzkHONe5fbWDsinobZNZPbrFOJytsnboJOBWnd659hekzcGCXhaQN8t+T2zKprP",
-	"kfN8n+pRRube0eASKOnMGx0Du7eve8PonvfahVtJK/QmJG4dMmtKFxJh24cEAlk3nZIOMWLER3oH0JIY",
-	"7WSFsMHgYMEYEmlVH8f/qcXpU7jbR48e5KBftx5WcjWOBjxJiL6f6Dxj0lfmTL/WitykPkMpraHnV/VL",
-	"PfCt8/uqsvkDTCfqrs9vjxvieUWRlHVNy5vI7cJDDovTkD4HURT4Ag4aH15qb2wQifSPQPBXEZeFvLmh",
-	"TBTMi0DoKot4LbaNqc0RHElYEkUUtZIiITBoTYIF5dbG+leJJGsdOMii2LqXBlPItUCIwnMIP3iUersZ",
-	"pmS3adRMMaC9dHwHZdwYLe5xF3riWhrol2yhtKST/4ptlE8phgbhSKO18lbPf7TLfPPgm28e738zQG1k",
-	"M0n/LX4a71PW/4Lv/nDfW1nIhz0D7sIqGXkWMWwmf3tGG8Lf/BA+icUi9NZDjX5GCW64qhp0e9pOpuJn",
-	"vjvCSD0Q2C06qrvkcf9n/uvj1ggH6a8MfiNmzcIabgk44N3ZJlDFyPVkIYLcBBEZUWx6H5ps876WMOWL",
-	"MRxk8pzffUq63EKWv151xugwyTsjaGB9/ZzuBxRjwDRem3NRMeG+Xij98pngiirBWuxtxVSJLHwNd1nO",
-	"1YIcj7q/S2rySQ293I0j1qLYnIjMn4iRcS4GnuokC+Pv70AN4VyFv7/7+C4lkCgvJ7HtuD3EnWGzOySC",
-	"EXijd5toYtzjZ4DUUG7+4f633sYInZKMSrcdfw1tUhwLgVhw9ZlYs8IZA+C8KOHqmWmmHqCvTSEkH+AO",
-	"3pFA+L26CgQyTBh8mBcHSMyWluOCf1Xy2nWo82kIj47k6evWIMkNJcxUNoM/7f0IE7XJtu835StLOT0W",
-	"a6+zjXxPdOjZx17jMAvsyGdjmCZKd3EWgcz54T67uifezVd3kiMZl6vn7k4hh3ov767d493OdNw2Q/9a",
-	"DMvXIWXayDYp3wr53qdnfs5bHk49hfmIaabdaBxwkcSDnYBofY2+U35dJeoKjsmz7o38Ga+TdSo/UXSH",
-	"v6Uz/SWQ+e3fEjC5XQwGDzfs5pVMok/+jV0817pUcN0i76VwhxueykU1gczCXhH4BDNNbZLniwnmfQLt",
-	"ovoLtHaXEi130SPOwmRSafbls1+QLBvyPD+xIAvZim05douwamlYwjQckNYrveJu3aH4Su1/6mgX7JWO",
-	"xgZC/E0izknErWTcQEo3YV73f67KjjScFUY9LW68piM8Dw+054auyrsRQT3dfPkS6M0lSl7hXfcedtBN",
-	"L/I4DQQVR3liZJ0GGkPwv5xcuJHREQTF1XZm98OilF8Cgd1BbCHO6RbEv8APf5P+biL9Xf/UrHHMgQpY",
-	"KEkLXmA+CUFsYJznto62J/yGxwNIJwdD32SCCcHw3RxUC4/EZOpdT+sGHQ2JeIiS9ss6nL9pZl+yZnaT",
-	"c0oR9gMyh5V2TaVSZF48p4wK1gVSPaXa0d4IYtEkoZPyrh10DPyOLC4cnIGHGVKMWx3HiHkiZVVCZn+P",
-	"johz2zmKEN4C8L1h0UnhcUIUG/i8A+e0G/48YRIMfx5Wc/jTVB9n8ONUQmj42syc2iXQa3js2J16R2Hs",
-	"z4n0tgWEMYX+IsK/3ipJ+V24OXBGU7YB3w3jGffVh4VptrMO4BEZ1kHgMsw6uvUj20f5OXb022H+kg7z",
-	"bifvwz1drp++YSU1/TFcZRBXs+YQJrYxevUXiLXjYwepUS6Od8aoBxbEJT3lyE7NCAhaYCe/iCNNB6R9",
-	"qGESCAP+CqZ0jSPuLu47xYi5WQPf2yULBvCs0g4221ApR9OUqsFMU4qbJJxp24279jBDaVFr8b1PgBMB",
-	"9BnR4mJOaUg23RPPpJNn0jIwn/rgVKNljWB3FXTI6HlRBIGw5oq2mFB/GiVrcuasM55TZd0r+OmOrIrY",
-	"9ulnyEgNHfcHRsJ++HgYxG9p7XIEVqOtXYuo/4KPzXXEblgrSB6AX3HulDg1KHd1amSt7FSNdk1MhezK",
-	"5WJTSipivQkp6EmvT7ZwzY7EXDlZSifHwAxtZR2cLZ8Ontr/sQCqHcc64DBRLiaWFLX3+eH0OHR6pc7E",
-	"BSD3BSA6fAix6Si3glw5lsX/AD6N+bDAbacA41Sr8rydS+EjntdQskpVQ5k4Fv6Rt/Ma+LwGBi4lO4B1",
-	"0GIF054uG1WvAqIMvzVD/T9W+Ik4WFgv6nypIUkRPbkIE0PAbfDkVC5tgpDIPMsDz5yhd2hPvKX8Xi/1",
-	"KM5cTOE7fQ5w0efgeELksMWscIxAnpEmKBBcemwAIATYsmzJM0prcRdZ+C8P68aIWFQuppRzQJbzkD/Z",
-	"CYl79zBNhl8lGiBmjv23gY5zyScL6nu3ZMO1/Mg/mytRG+jViCtZcVoPuDUJU1MkaMCe2sWZcldKaV/q",
-	"ooqAYT1jhZbzA328jyjXFOv54DGDXN9W6KeZOuXuccnD1kUQEJLPKi1xqF2bUfYCIPr5tTiTxqNH+w82",
-	"LN9u92eo5bK+dMcRR5BPINcnXhhrK0Df40ysuZkr7cZiaZeyrgE4B1lJYnhEDMBunqa50lhyQQqoVM19",
-	"JDcQn9etAh5gCW53ZD2RW2OqfvSpZWdwlnydK9N3PrgySb9Bc9O6P5H6FN7PnO7TiK4Ixad9VMtYvHwD",
-	"+F+NsuhWacB81jc2qtu0JVZ7Q8m6wZ43WCq49+pq9uU73pLggRldLPq6SSKI9xiWdYM0FPOD++2RQMEd",
-	"8En1YQHNEQB3sFDCZa1j9YLjkFICBVfRlTA31omD/f3x/v4+tpu3Jz6Remu6JVaTxKGhNFZZLLGx5TTc",
-	"mPqTXnVIDcPeb+tM9CZ/Ph5vK+S4OSMVOyBUIkLe8xmzROp9iaqExKDTqbAh+UxqEF5xVuHtf9O8VqTY",
-	"LcZLQpWNcUwwZTxB5Mn+jIlGZ3Te7jwfNatdHZclqVY6yZsjzmO0isHJaFZorxnYNepAkaA1WJQ8VbMn",
-	"To2wF7DWmhof4yUgKm/9FD/ourpUoqBonglRM0I1J5j9WCRnrTgWihW+mkZIVuextOpqVVbgwvTrGneY",
-	"CPBE6k9t8Hgi9ZZEUNjn6lcNVPdE6i0YdNe4v4fibpHMScaBQd5GftbD15G+mhgrfBEOUDor6yZM2qax",
-	"RXAg8pNOup480Cc8oLukPO6ij+wCcP9nzIpaDw/1q4v3Q1ikoGOEtb5eaCjxGOSu2HYPIj8jkpMJKMBl",
-	"RNU9NbZwlH6j5gY0r8ZcxgZo1nC6k0BUKimG1urlBj6I47tDVkjtD+KGB7dMk5tJ8tcaUboWJsrz3UDe",
-	"3pDLNDDaplnTedniPXkaLu0M5cZSCLGOQCgElBhGye6YigCEEIiED/0HX4n1DhSq6xe0AorPiEja4UDS",
-	"LQD8qLgHLSXgamnhjbKybtmcJe9+Zb1xOe9QudMjRY1/DpdK7Pkte3fzp4t8v365nbLuV3m6TlXmJtnh",
-	"rEXAz/xJy7lL+Nz9vDVlkWxbyf1DsC3syqqsKOSiKkDsLxb18rzSRaviMR0hdH8kNZHxJCpZilo5pxoL",
-	"J1pCzlfUFBwwnIKxP0ORlQBYQcNFuJswMjOLSoa/sjxXxmHwWRPSZdgIDQFDGBOdRAkKcBCF0uWEG6Bq",
-	"R4TEXzl2wvQlW4YzvFswRpDRJn0IbX32sngl/TrTJdci1reflG3Aev2idTiS0XiGTjXrXWm+1iC6ZqS9",
-	"zOVg/Um5O6OC/U8q6ez9wnD3duSoO+JwvU1jsHNd5Zmlh59KCnXvib92WWSjxKJRVIpwTxAq7FrRL7Rt",
-	"TFlFSGQSrrTUlxJxm9R4V4IJjfTziCZDxP3fgrLzuP7XFGIGKgxT1bhqBns70DaSvEA8HCNxTl+dxFqc",
-	"PmoH9Qc8c9r1eDWept3fIRmewLFvWr31kGS6IGgRMeUXYBGB0beGNtTrmsIApe/fbxS4cvt1xONg+KIn",
-	"2aCVbj8HXhzHnSf2jN9TMUqqUp4kyCTvZ7DksafNNNEjpbW2jWHuobFPLa3d4Mj7Vb7WPreNnRjzArvS",
-	"f6R9AOWiMeWSRPLwVjtZYo+q3mq0BmAAI2OthFg0Vv2ty4VkrhUB9eyhVbv3XDp1JVcgA8p4A2sTdQxd",
-	"Cq4uqA3GTKmSYyfFcx97mXQN79C5IVJEUZKL8DVSl2YefJIU+Fk5NUfpU9l2JcVgb5DaXhGUxXpVpLDg",
-	"2xBxL5R4+SzklkGn6Ac9b8xy0UkzYYBf6FB9WNSmVMHanXMnQi32lkdxYMH79brp1q2QqCB6525l5Lhu",
-	"G00WEB5G1e4RjtWlYMeEQSXLX0a4NE44zCY3DbQvx1OZMIBTKvloB3D6tTpeXbgL2UwvlM3U1oFzZmYz",
-	"jDT030VdTQb7mniyEhxeltRNhVlEb0Kw9OXSFWEET4NLaDfB+achLm40eQx5MKQ4ZOIa/BK0cG8xuCHi",
-	"LvfUKYjYNjs6+XPDWNun9QHFaIS+IVWLCT/RO6iHA0Z07KuNOoObDVtdacxsIGRiH4MPRiwa76Qqi75R",
-	"QROD41CIYl5D+7+8iAhP7luCIniLf6VlmPDgZ5zBfnF2h7fktu6TZdH2y7SpTw/r+5JVFApDzaWOh73C",
-	"aC7vIZFUMNZHbVuawKzSGKNRVrOZapR2QiM26zjNFvFlxn2ENvgAg08wRIuzVXQpa25jnV0eT91rHbnl",
-	"nRT1w9aPOf3s01oJ0r6fGd1rLzBLNzVz9as5GUFjuPVVjEpGdiE9EcMwMkTc5kKt83uMoPZSezu+M62z",
-	"03egt4Z35O0WO5VWUzUbQo7+PgrXDozop9G7FqP4Ofw6BNW5e/f66L+2lBQr4ct+HyRoCvj07qZCP+JP",
-	"cUM9U05CXmaPhQSf+SVZriWPuY84dw4tyt0+CVHdR//cIHMaZx93HXpVSDNakTCFzpEVO9Xg55AFtYHK",
-	"0AZ+E1LbLjU5s7hbiqQ59JAihi22Vi1Zll+j9IQmQU/OX605gnu5bz4dcKcAuhydtwqWbPJ6v0W/M/LG",
-	"5JUYauKtPGbWYrim6XBZzOizy+lUqdL6cCr/MmXpwc8XrW4yXhsd6lrenB9n00Eo4n+Mxd3psp20Fqvg",
-	"6h+V61OLqIXNGSFRcXu4/+3WYPjBLm+/oMHyRcBFnfK+v84TlpDG1ntjUwrJhsBu2y7ManY8Ab7CMSkX",
-	"eApAACN6obBCtLpnjC63R/Tv7iwssVUS80aATylf6BKv/c3RuEopYiutD/Erbr8wrjyi4Tan01Qu3DJU",
-	"tePbbiGnl5hW7UvULOQKvCZ2HG8SEgm8lk9RTg/2QyXVmGZdSw8VRe13uZ2BgtjxIGKud3SEpBWBMNjx",
-	"cH/fj29PHHNa14PDYFOYSg0N4gKoiFG/dkZ/hAe+bCXhDU2zTyjjVfBbiGVCZrLpIu38IrxyP1Ii3xoJ",
-	"3pGglYksjHHm9zYH9UbaNAuFiuvp0zdpmDp60HxlOB+sm5TLt6jbWiOmjSqVhqx3m/NFrYfVvgV/njyr",
-	"6srdFQhy2sXnCLFN+q/6gwd8gK2OARC/CK/UKZb2S5xSnglr0eBMJPtS+9zRw6NO+kncNNsjUIxWojFX",
-	"CK0UXmOMHvBUPzVLjQGw1snGxdqL4Vk4whhWS09Yqq4oHe9VNkYlDu8uLS+xlz67S3gizdi5rHQ5pvDc",
-	"sAyfMVxlExzLNQIF2+Rx/2eY7UeOsh5m75fM/AI4QJLSBSNjXBor5LQxlsoZAWHsmgF0pgS8GdCh3qqF",
-	"klitI9pKveLaZ9/3E12/+DPYrLAU1wYzCF39pSINaFMZj7ABtCZ+i7+yISq8uFJnE/iu6AGS/VKKfIR5",
-	"7+LneLiRshBDiPI7f9MpUKeA8zMW1pkFqK9TRnSOZHSL0Yt9rAGSISacDDHIDhshptR7lNdNAxeNjVgB",
-	"nN1gV9apuSirkmKCEPKI9Y/AWTqyrjgm3+5crki5oIKhvn0NaaTzClKj6cB5tWZbKdFnSpaveJLXjz1G",
-	"RvJxvMMbFK38C8NUTRdriwM+TaX5FduR02kOOJM3Mh4POaj3o/U4f5/73Kl04HCBzyVMu17lkm4fwqHS",
-	"RofbDKLvqApMX4bR5z1Wd3TzxUmdoJ/0M3j54xBQTO9Hf0x2F0N523lX/+bXK2dp7Xh4B5nt1rzo5D6X",
-	"de0d6IOOcaNcs+o/xd+hJ6i1y2wDVxh7uKawkT9PHLexGzFe8p9knENjBqCYmTk6maCaSdLBjnyB8omS",
-	"fH0cgHcvNcbMSQOoa353Pva4QV5fgGdRc8aMRitcNVcCr0OYx2zZoKbtn4bTVellAjLBjl6MpdO5cg9v",
-	"YY1/Y1RfDqOSDdNJ+Vt00q64hSdm3lnNqVnWJUOu8rL6LL80AAJ8qHtriRSuWX0e9sh4tUPSv1twSSGA",
-	"Ic30jpgHIUkbE9NTCOpjJ2olLRURNzNRkBOwwKVKQm+JWdK0MJCxm9owNXpWNeRBwaFXRo/baLSVFY/2",
-	"H2DLhKUazWbIXg2yNBx68BfrkFdO2UPrQL6BBZJ7pEGrSc7O7EUzWuFduR3vzITWZwi382/41b5z7QS7",
-	"o1lmw/aeh4QcvF38wsLtskZIvwijcxBk2iDPacIDJhdt97Vv1e67fbSRnSIS8VJ5jf1NqoJvrwj6Weny",
-	"C4jS4vl/5/ew58aM51/Jpq663sAvm15ZZx5IrTtEEHKb973ZZ5DBClE5Yna7ZSgybqsYp3hlvmGwSsuS",
-	"wK/VPOH+obDTfCN5+0PxG5n/u5F5jpp6SP82zEWlghIak6Vl822fNBXjRSIOVRIy4kEwzTkkYVRaSBtz",
-	"t0ARg39Dmb8KZCaftYUik79jQw3XVpmJFAIHHY6r/xQFvTJJJ1CgcKN02XPAvGQDb/xABa53PV2hs6jM",
-	"5av+a3TrNO3MvFz04VaHzS2FGuIOrGPr/MrMrQFZh7YqU8d8F3DZXbB3nsUOSZbx+IPs/WS0ncTPQe5x",
-	"gFZZuotJPA+oUuB3RDygVmBUCIemswQ/lxqrMlyoRnEedWzV49H7zPz8XeMPgr2Lk4DplC5Q3loWJaZ0",
-	"JgoNXVlh7TQhQatyy8Hp92xugaTGE9qDO32LQNKZsFSKnlM1aI4+7I2xdUjrtUxGkO7pAvsMeS+knYZX",
-	"Ya85dHVP/JhNqKdzU47TDql0CVU3ZqMa9crqZqJnQq80voI7KmLbNGRiud7/BiSKe3imCAgZ47OroH1i",
-	"uMhMXXGPqFZRRBQb6DiesNDqg0tGuicKZxwUKCHi4FsmEGbfvlGGcrp3Si/ncOqlhsfCqsBBoRmO3nW3",
-	"E3gCvHbvvcSTihwlOUTH2FTyxdOk1eTr176DX1xabTKJbZ493NgewNtfhFgWuflnAydP42LQroReCm8r",
-	"R57Q5187LstblXPuzATtx/iG78cbBYoEGUeW5a8U0Pa4LO9YuskCxm2V/00kys1g9MGDk+IPBj1bWgal",
-	"DHZL3FMKpsWUo4Vq8KtZLc9RfKiatm6QrdidIbR/l0MR1vk38Lc1iJhQZjssEmYF3d3x6urcgyMxonhW",
-	"aXRCWKcW68jQjB3GGeUCr+o+vTtFo02sDm3V+wcNRfu012QaJQD9aKFK9pq0bigrZ5jPQc4FTCGcy0tF",
-	"0cRKg7uI/UmhginWymiUq3AwsDAgNSjXgq21RQCF8HsqULwEabhYEBYKFtC1gGDNL2EUGLuxMPjYWJV4",
-	"fGiQrSkw61mZpeAiXciTMIB/qzXB/hI4CkSb2k/v5Q1rtMHt8n0SIkCUTsIN5tzNTZMWXKksXfOibFai",
-	"Wepf5VUf3DZRFKUDT5UMsZ4cG7uSO/DOpNU+DrZDhXDa1paFk9nuhbQX6K2ETZ2RLUM6UVRzaLxj5aNQ",
-	"UNtXQ/yO7RqnvronlVzszSrGX/NFIkdT+340DjoofcIztavS+QJ7eXryt9F47VsoDA1K5mcuMQlr9Usq",
-	"sD1E9WPLu6yv5MpuycEBS8Y8sNm140MUPswV1Sy1pkQHRGFW2gl+veVn3Wbue8ldfhKW7zvroQ4/fgaA",
-	"/Vy5i+sWgCos0i2rV72q/pkpV2jqEk9P/iZMQ5XdkdXA7voChuJP1ZM9cXxm3ivx+KH4rnrCMDmqOr9w",
-	"F/AshiqouWlWFAo3jlVGEI2LokaUxmg5G+oVQ1GP6l8K698uZKO4DTLS0ukPapnSU4MOTpIiHdq56Emq",
-	"74PjrqzPZ6QNHXervNMqk1ED7nnMv7+g0vyqaXwmDD1GMl+z1AGABAqjAqCnLvfEG1PXojhXrdtiQm8W",
-	"bE+EhSEoMrSPc702UcD1U+lzqgZhHRqCC7Bm4pphj0aHYcAy4NKtHzSi9ju+gagYqxGlobtUJvZhWRO2",
-	"ZTQM5S4n/JWul9z1hCufXFD+MwOfcpm8gZfVc+4LluM5N5R+d0KNpl+99R30lICF7RKyPjdN5S7mXmiM",
-	"WSQaC2kYrYLagNTIcaVTUy/nWhRe+JhAc8WYo2HbvxVsncD0zFJIy5LKHhQNkVAzxMqV7dS5ZAx8boIz",
-	"XdhstxK1MZcCq/9xUz17FOaXtVtj76PxaF4+gt8vJP33gP45PHzIfzx6TH88+Ia/eXRwOBqPzqbNauEG",
-	"7iAR9RvukT599+xR+Pvkz8fp3wfpBxpJ/PjocfqRRhU+0tjo4xMe4ccc/cf8WStrqi6/WAb9DdhhQB/w",
-	"2zAOXo5IJ6UhDwbAIYOxSp7VKnUtUPN9GwS/TRbGVowem9mkRs2qD/DTckZ/cCcDF/5E1u6NbwM+nCxn",
-	"8cMz39amJTIbDHZRJA+BWXy0y0izMmuo2xPHOnJl6fyL1jMjTbhBvYsXR5Xz4W0o8E4orXCphINNdwTx",
-	"dTPrgOTi4S34FuqFRi2b1aRZ6t2Kzw/W1m8oU2/T1A/vTGzbJNPD4jL8za+levzDg09SPT5dQWeMTzyE",
-	"ARzexV6+qGqFN6/dOBq4HvGmt20xDbirl9O6MeAv54N1pm0S81x+uHeG5+jx1wf733zz+GH67T0qVmdH",
-	"RyOSSke72Cho+Pb+zwxE2Rvm1GZqFSIzTFVNQU1Jea8gMF5Eo3pSfE+jMEsOdHxjvJa0oo1QhHe7XpUS",
-	"+1w7i1sA718+C1j3+HxPgnhV7p4e/omUxM064i8FB5N2T0hPSp8m/Oi0XUZyqW0cgWjUXAHaLIZgeE0I",
-	"qbBZanHwWMxZbAqYDDmoy98I8pdJkL6k2KIx542yJPrdEXWucd7gsIXh513LiVP3bMV1QUA0bTuiYN19",
-	"+DT6lIh7+pKI8DrgZECIFxcrGeKzTlVncjLDA+Bb3rWkesvJfBJm/QvwCcXB3sTNDGv2m4t5HYTfURSw",
-	"kqyvtgIYBrubd0PrIGSNrSZl7zUet1zIiXumUdIabcec/4tOVfQ4N2axSILWx5AHnKBwdNH7Kmc9eh8N",
-	"TVTaGyh/X9BXe2B6LP7g8XxsqygqPhIUePyKDrEgM2VDYefOBNwqNoxhIaO8Pfz5+3xFlIy6Sdqk5QFU",
-	"dntUdwQIvI2iJLxooftPWhGFO8ftqCxGEfT1y0hJwxgQrn8fKlLaM1t1sHdvdc31Ts+Nxjn1upRO3YOX",
-	"R9lp/5KCMJlue0QTPky/mEBLPknq/eYiJf05XVCwS1a6P4LmBSmOQoqL1QJUMldNZe15F+EJAYMKCVAI",
-	"XeYrscOJa8zy/IKkinFLKhlTVTbRqKumAuP1WDRmSX/YC4mQnCkU7hgzrL0Hz+POt7Ah/ShKr4NTv0I6",
-	"p+YLUkmBp4Gz5WShptVsJWQc+zgduWnEmXEXWT85G3PvQrL4K7T4GcAEcFZaxq7XT4d1amF/Kc5o2KKA",
-	"FSkDwV5hxv6Z8vSjyuTY5PLD+qus8znKIEVSlbxBTulYyKRbWwHuKwS1xNaQninJAzxr9B1e0145NVpY",
-	"GKv0cnsVcCjzV/ifaJS7yth3nr3I4+ohQlrbMTkffUmKX1reYo69gROfJlOToHELKbsXlXWmWW2lRKAT",
-	"q7Bo5sJnrQDBUQE1TtKdy+aSyBJ/J1vHWJQNpQDJWjVcmM9DvjsTygKPQ8IWtYs0S3opgs408Aby51rO",
-	"QTp2JsBfI11rUYKv8GwVvPFfwcNmepk1t/yZZ75FQMWIPi8s02x5VL5oYEXqtP9tYJHLWXW+bJTduc7l",
-	"w61lLteEPcQx9FPAZVybQAGrWARw8SASIpRRbwhWY+bXEgc7eBC63Dw4ba76huDMLQyAxPbWGDBGgxZj",
-	"LHxWSAETbmVLdQYKh+TCLHvTpGCRuzpDNQdf5uHBw68ffvPg8cOvsfYFfRnTUSvt1LlqcoP/jppIrgn2",
-	"kcMxpRPbN5yFqUgozPjkHkA51Ti8/f397QMbVJ3yLu8Ff6R7a4XRavxmOIlGS+Za4iJwQ3+l+MXcqiH4",
-	"8scDy64bTayvFN/99fQ0FE9uh9gldXIXSpOJx9i+TNtXYQR3SFyxkx7yijP5Qqqtt9f3OoXW4fJMtzWz",
-	"9PjEXS47dtC35PBjUtVXGyx4CdPpyY38bJuRDFU2SlyoOtUraJbXiWx8PRO2mi9rJ7UyS+t9oCSGGU15",
-	"2OOQGg7fePRuOGTV9AKznX2FfFRtOdk45I5bca4c4ggGWL+pKZUoYFKQ6uyjFi9MXaoGLk/8iZOuSxMQ",
-	"x7HIvple4iVavq+saVZHonJi0bA1Shs/BeqbcIWdvEQF3mE+C/spvDJjzv6JllXJ6sxSj+EFFdZ9TNFl",
-	"8JGfHadQMTSr4uXs3neQKF14gDasphcaAcupVlcw2LmSmiurYxwUKmHuoqL8poIFB24H4aOrGbxXWVEb",
-	"MOAWEMtzBTOauhpBt1cFiBk2Zs4X9G1q7P3nEmHokcBXlLxuBSQPTWmS1sS+KRB1JiGFFTYbG/bVMadK",
-	"nCl3pbimAO79V9QK1HwJlbwxUNTHxe7vi/AADofcXLTjfrE4EZ6t3A/3H9Ia+JCvuMaZ+hvyUsExGN1Z",
-	"QSZsfZDR5OBW2VdvHQRZ17DKpmbQAtJVPnn8zq1NdEutVn/wgfcB+VozVxiUrXze6lRqhkqE86u70TBA",
-	"IkJiOzvxznCVMcrrphCVUyPOGiUvw4aQDwmdu3IeQSLgWGOa3pJ5xMtnZOsk+CrsrsjBneJBYULfza4C",
-	"bUbI8vX1LQDJhLUYr/Zmq6eXnwIQB9fuCuFjccrlvwFlA3cXv8e7bwJ/F38IFx5yS7rR/C1pxVJHb24H",
-	"+5P46TWIvSfDPAwTAzZJSLLJfYG0C5q2OFmSCR5uuYBWEs4pEj+e4HBAbAU3SkVxwnhwY3grxsGU3F+5",
-	"J17DClxVfGbaSMZZ8YLWcU8c400rAbpznMktzZ00ra5ues7uKDiASEqrK1l/aiv+gAvJuqqu//2uJRTN",
-	"1s4hiHybTuF2L0DrEjqv9Kbb57kOa35e6bRmBxLhV1Y4c4m4P2Ddhk9jBvQk8dgyUF/DIizEDZT0jh23",
-	"UHn3xImTbklYuMlR587N0nmMKy4s5EsH/ghn9Im01VTARivteGcoBjMcwm1RmK/M+eulGw2/Ts4ralPp",
-	"8vqXSVs5M+fCLF1rY2GD+uH/eANjfe3OVuvVIBhXJIkkNKq9xWnZOtpo4UzWhk3DvVNucV7p/oODcWAv",
-	"A6asR6wnGmUcnemyaZQmZGfEksIA3XrmE+nqaqYo7OAWdtSbtXynNS9QZn/XtnJbfrZe9Wvhscg+zR39",
-	"GhoTmopjHiyu/5F4omQDyNaGlK9S2oszI5syWGrY50FryDkAMaqUb+5xCt5yboGM15Ff2MuSPXsv78o9",
-	"/TRS76e/2zZQK65VZSOI5hdsCD4cYNc9NeY7pEk4AGq6bCq3Gh39/V2XwVV6M3/zR2T3E6GNVjnnNrZz",
-	"f67chdmAAXyq6toKyYwdcc2uYlaVAUuFsJU+r5Ww1bm+ZzQdDAyVZfmZEd+dnLpe2zA0/x2P5a5pz/fT",
-	"Q4JXmMuIISeR/nYOPO7ba29pbPcykPlldjbZS1OV0/4IoBMqQEm4MwmvIyl+VvtwwTd/efqc9vAMcgRR",
-	"0iSzEDxTMCL/++pcOnINF8umLjq7zsmiZdWgza/CTN0icNE9GOqe/30SGyAyQ6vYmRKzSmMUEA6s0pis",
-	"Pa/00ikWk/Sqp5AmTvZ1VU7v/O6FTrC3HDn9iLCk/ppxcU33rudJ2onjjEeP9j9ZJld63pe6ofK1NaZT",
-	"zCsb3Ul7G08HLmTgNkiOrxdKv3wmnoY0yQ1MMkr3t8skgVrvEzFuKIj8IYRLJOvxlc2eNqzoSbNEEWJP",
-	"+MvvK8uhMYgn0MwrzUq4qVUAQb26MFR5X2gj5hLDkPEtcAGAkv5g/Ui8wPG3z8TtyxXQPvX0m1jxqfzL",
-	"v3auQPR0fbZw+7JTKMfQJzbFrBsuS99TgQfteZTB3VgXfGqkRzzYD6E+MZO/ltZRIBco/xx5doYJl9EH",
-	"xZ1Gv9Cj/dgnhZxAu3iXU3ICNY3JCQf7+/+Jn9mrKBvlo23RZzivrIUkcnHMjR88DrDVHtkYJqpK6N7o",
-	"aeZ+xkL338WiFh3Tn/og5wvcAQhmdff/oy+2CbvdbCePAf8P9799PN5iOL/NMPhSTe88mOZHWumhJSI8",
-	"ZZRsDmYt3Jomizn064KSw7Vqld8lrxGFrwdauoMqE/AjONZtwkOQPQyrveIxHdCD7d2+FHu5J16gLBGz",
-	"XisrSnOlQUCuyflMsQWVC04ePPfwjlN4uuV7WdXAmDuVC2VtjbAXkDdwRZLshQoQe2FA2LWHzQAq7lPy",
-	"vscZ3+FhoA56jgCx43a4SWqWJWTMWJzJXOnPHY2iecF2jgjCF+//DP98vI+BvZvM2ZSrTbSGD7dqwfH+",
-	"EtpgyBolOFBx4okhRvd47KW5eQ9sxskVG9GqBs2OPeBsJ84snjVUhBL2cWd/kJlN+mIXH27IFO9MbO9X",
-	"WyXdLGhzMfEG5z6UstLaZ/3AbRxMbhaW1xQ6CuSiSyQIyoIMLMSZKGh4h0eK994wF6zmc1VW0qkait6g",
-	"6x6fLpg7pYnde2INMZ7LtmIF1qQzYVUDQ+JB/qewSoliZpqpmuBSYSeZ8ACk009EpDgQjmWQjfvUDvpP",
-	"WGgYJ3pdysxzvfu4mf06+ysAICuSvR6Ls6Wjew+/tWnyQvMeSJpKUH5vmGxQ5E3y6nUsNtkCZPeeBHid",
-	"5XsfacAiuw7hcJmqTS9gIr/R3R3TXQiI2MQnboE4ayXfbyDL44BxGtEqz3hLPIhkCPBLhT5id3Tznq0E",
-	"Uj/RI5hKAz1S6g6LwPS+8/EEsoxo4RiJihy7rOxlLngDuvqUt3ULsFJ6GfhXSpm0vJ40g6mAFYA+MkRV",
-	"5R7SyAYXeIx2aBOmj0P3ldYZC6efVp9GwBD/coyjNQtFAQca/0RHQKhu572/3gyEdJUjMhyBD+y/PqWN",
-	"hzzq57ADYcZp04R/veRovXk+7sWNOWGX4Kwzi01GdsJH9Tducr0uvBU97AeRHBXrx1pb4f7tR3gCOfmX",
-	"QWo+1eZXrK/cKqX5DNatJheFla/58ciuwFI4DnmEcIWapkIwBHzkiq9hNNaQZRW/YtQUUJWnjXJkTp1L",
-	"e5mvOo7WXHXix3qL1+ptAoTRKMswzN5UPp80zLiBpiljBdQW3xeN4qSHXwqgWLDS+FmSMXEX9SU12Zj3",
-	"qmkqNgn2WWpIIggw+JhxjYmk1PelWmF4EYQPtn7msVHqdtu6094FgMCkoCWl31eN0XOlGTgdkJqsD14K",
-	"xwDSX7wx6E+QlKQqlJuLS7UiIHHqlGrXSM9+/+nr9PD5YJYeRzJen6NlIyOGI2QOzw/aKveal3FIwngo",
-	"CaRWvVg+ajUaHnU/3tQLrUNfR/TrTfpiadH4gqO8ZrjRV6pBOo3gSaTFZhLk6bW+YTJ171BulMtLeeJL",
-	"Qs4t6VUhWCTSxFljLtETTrGL/bVFpmozbvJdckFPaUh2fRwwS8Con/2W4LzCM1sizBAvE0VQJOzzdeCK",
-	"10ADTVExGnMVkVgu1YpxhUoVK9czJ6UDg/AyxN28rzVlSDTQYZc6XBRxHp+AIgfcx9ENkq7F5/Z3hJs0",
-	"Mi2PKiydX/vh1JFUFgXPXyYkTrFpegln2MJaBBAR4kH4q5kF0JOk7NyeeI6CIlENSn6mSTHjK+ap5A6p",
-	"tI+xp+wa6gyc74JAnckHlbuQN1+d47SSiE9UEsWPstGEzaxkqRorrFyxF0/ymEPxYqTzPfEX5Ys4nKkQ",
-	"aFGEgOdCyLIMKbmwMKiCdBLY0zAECmpA1HlflI/q3ODLqnHVDP2FGT2Mro32sbmDaCXfPnX3qUOWOt2X",
-	"284tsplISL/dIFG+iEt0DUaRWMP4oA9CWoI7ZaEaL9lELpq7Ad7gQ5DNc7eXQKufvrAs5mZfCAKGH04K",
-	"LXIdFYrb8ZYkqvq/AXG5ZT5P+HSS50MebMcBUJYq81lKvcxb4HHnWEVjVom2pyp4M8c+/IKd4eH3f5pK",
-	"21Csh1+eyaq2abAzq2dNYxquR9qq6emdT4lPlW6Z2GboghbsqyCIp5cLxdqZWdKvNviHgIW1qU4jjqMo",
-	"L1032C9cM4wege9DwFoOPZrI9xVt3Q46XEe7aoOr4z87w6vf/nXTmtwnvmvSvo+RRvuvG18bjCQailaO",
-	"ZfV+bbfOpwiETQ6zKvE0O1EraSnhjplwJ+tRlsI0YqnhuET92egsk9z5hgv29sQs2icmu1AJKjUqEE6J",
-	"90sZm4gmaIUi8RFpaCLrumDDKjbB6SKe/5idJeLv12ReKtPUKyTDgAgMJmHaCaeHXqYKg00sB3/lZVK+",
-	"YHsttEN4VIxvVfOfPkzOmqo8V5P5T879EhiYn/suQnOPQ+M3yXa7ZGvmXRtzMBYOEpH6z75TdoNnN+px",
-	"mLuKqSpZsSEYUNr6eyoBoTnlHOzDFZe/xOIsrdbAvFcxYK4Uc1mqe8sFB11wTU11Ji6gcCAMmOupo0QR",
-	"RiDRJSgKmFnR4hJeO/fyEXWLFdoEo9mQwNgVwLjmO8fq0JTHiC+1tBwqRJVEcQHQHLTHUWSULFecSasm",
-	"CvaqoEc35NufKq8q3ApnAXqfLM7tT/WvlbHctoQEG/AW74xemy7+2tWe/s2ZFSybkClr8IwdfEPWJfb+",
-	"3fhWJvuGcd77OdfphWoh1HtsO7ZzHUcUceAbfzUn4kCYRhwmMm+CrZvC30RAWYTamcsVnehvoAIxChkH",
-	"8BesgxXuqpoqUcC1vjeXHyYLOb1UboIlPgh3gZSluWkyRoM3NEvO7Lg7vDXfwac+bR7if0vKCpc15Yd/",
-	"lXkpvBQR3b4vCaVTjgrqPitd9ubAIp5XjAGLpQW/efDNN4/3v+mrLNgm1Sxajt8Qb3mhj/fPvAKRP5d+",
-	"z61YLoQz4mC8v58kplWaAgTGCMjBbU745wLtCGQK1yv/EmXBEviGaYRZOluVynt1EYgH1m8stAc2CZSU",
-	"gFyhU8i3eCFtgGz0yoM1XGy1QLtLAUOFl3pP7RNciLs+s/YzHVq6H+2WCzIf9eF3+1d9kj3m6TxmOP6y",
-	"DjTTrR1ylqWYmvlc6tIjssbMtUYt6hXnVPkCX4vwIgjq+MQET2nRxnSA2sroWnrk38Tcdine+vsYlxL7",
-	"fGqaRtVkH3gmnVwfSS2d86oKZcKRKMB9PGj1oSmIBc/9YgljX+rqpyWiR2J9LcLvWYHCMI7SPzfBsHde",
-	"0VlIi3GvwNNotnAUQShizAtevYD2R7m+havmyixdgaMIq+dlBjOb1ZXm8VaOk/1miZkZT1+2PP+J0uXb",
-	"UEPtjliU7+ATcygomr/qZ0yw6V8647lre+T3plWwhLLS2b6HB1H8vtBmws+cqcYWfwioVZ5YCTKUEqsw",
-	"G4bp80IGfOoSC58jQMHDTzQv4jcwBtk0NAQ6BDQl/BnQPk/jaQ0ifLPU6Qz31moYotOGf6X4TlnFcnzY",
-	"9pfI53fJUSbHadJ1N2m5UQ5zUDYFKT7D7/0FQM930k2Q5ITknOs1yMNIeWgX1MbB/6pZlY+Zhe7e+oFt",
-	"sZocM4mjjSlN/N77ZBAD7+6U/dEy0KL06laxDAltYlrEEtHm8VicKbH/i6jFRLNdJ7brHMdNya/ZiACK",
-	"AkI76YUkqsfSnGujAWh6dHyi4TJ4RdnMWLksdmQ/XecL7Syq6VBa5fqXN8XD+BQoF+iBKluWil6Dwa/G",
-	"HpeFzOxSVYJgcZPL55q4Fq07YTsqTho8A1CCaRwiTgFsc/CDUBH05mEwrXnQXLgtxNnS+rgEa0TlPPSM",
-	"vTANmOUhZvP8gmq6J7X4YB2gF+wu4sTL9YXlipcMsUtCtSqTEh1TFWP9Qg98mtPCDQuZR/esbDjd/Ug4",
-	"+dvL35t2CdcoAoRraxp7/3/fR+c9RNvDIv3w9tVYQFVOJYr/XeCT/+vwCbsl/sN/8aDYevllak+N/mM0",
-	"/pzoOlxkdr1OGCWHsnpGEoRrlhqBSciFVdnkBjxbQQCi2A96E3SH94lvom91SN7CZ/JLBBz2cVqg6/E3",
-	"Dx88evjoUVKlaz9TpetTSAjbEIMWXzArXQ8jW5czkwLefh8/G4MEH8QgpB98MuRHMdAPeSyNVaH6tK+a",
-	"mImLeIpAXSw4wyKpUkBqURrAk+VEOMa7pLtlraCj/kwJLCX85ZSDanhFPMnQCl2n+JOfHkM2kuvX6zwx",
-	"Tg53JyaqdjBQOtBMXIqB0bthrbj1JRdpSaJhlpouOMJ+8ukMOL9MkEujpFMw2TuyDUHTULP5U9f4wSlt",
-	"IL6U2d1ah1vCwhKUGvZiBEML3uNzpV2iKZj5oqrV3i/DFk6EhMk9tdrpHAWeuSVAZS26A9YOPbTZsIo7",
-	"punTz2Ht5H6HBCz8Rt+bmf7bpRYyGRZqGRajaUSlF60CFAkND60skoljYBpvKln3E/lb5N5aLLWVYNCE",
-	"lzyWUBB20H1Alfna9TnhB4vKFCcJda6RqZn7O6dAgbqguVqyic4ZxxM6e/H29XdiWsulVWg9Iy+Fr0wE",
-	"xo1utR/hDCGBopGUQFsiaug3Amdu0fDqgUKpbkmB4JTFOMhEdIdV2jolSz97yi7yw27U1DRlKgEajrBY",
-	"qKYyZWp47EyHlilMRWCLbMlRspleYLWli9bKaAPZUCneWLyYMZ8VbuelrpXlqtyuUXIupiCL2e4AMvyq",
-	"Wd01u0Ky+xz8CjrezLB4oQOGQiADiiPEDSiN/u3KvuUr+7RZ8X0NZ6zGGqONnM3IXm70+iHbzBM7StNO",
-	"bHF7DcC3hPyX0seFjIk8WIO/JD0Ioa0oduuYnsSodZlRoZLqht42/vuH+9/+odfxQMd0cKgmiZq3GIw5",
-	"JMyaDo+0fkq/Wiw3nN51ZM4e436btfv6SQlYNsYDtawNxLzyxvwvilb2P7Vq9Yswsl+LdrIJhsP506Va",
-	"7MaZfMpLD2d6s/ykpLbA2Bp48f/7+/G9/5b3/rV/79vJu+TvvaN7737eHx8cfv3xd6Pxpwoq383SsP+b",
-	"peHzii2fMLOGTBOmwagNOb2hlYKzacBuPKvqepPMEpE9/dMUwRX2QRSUI1gktRkqZ8XC2IpwkTx4U3R5",
-	"gX4/hzCcyHEqN0AWWrf9IRD4Ez+PX4RUw/Ur15YVg4QxsP6XcffQ2gsZZoDnc2aac0VJosFXiZU1b1+4",
-	"AYPyQ29QTpZWq6ws8+VRye3x0zC3Hmbqt2jvFxY8wDJrOCMYO3AdcWdjgTkTQumg6a8smnMuC87Ns958",
-	"kzXYSLbWeJAc/w5yrstqsQA2h4mJAL5RWc/ZEm+8nDbGYlRyI+2Fv+RqY7kDCi7uEc4WjSmXU1WSFNbS",
-	"gH0kGoz7XMNGIi8+WwUENWiJhs/xCy5dhWmjCOFWpCQkFmAAsiE3GZbqK56Wzw2CcWqqxjpbAmOAq4Fw",
-	"IdLjmsL/bPAV+WfLyoLbqRzzOW9vE8EI0u3BARIdDjvm7PS8hQvurI0WLqSWL4KJ3L7g6af1BolhmPh5",
-	"+Mm5Vwbc/d88iZFcAN7+taOxqwkR9RtFRt6lYYV/6NmbBARknf0nPIa7zBSimAvqaZPfn1/4kjz/NizP",
-	"btqAn/t202UPe/a01xBEW1XSRi49wDp14N378Rtootds0Ge4pK3ZhfNSZ59czOc5/juZL63fmxvL+Ck7",
-	"KdWs0hXd7rPQyzgmRV0RZqANIAkUjwSfIjmy2LS0vTHLXx5l3RFf28zTfllWz2uRXNbumZxZKGhjOwFP",
-	"rTJPayywcqKWABcpYyDuauHrsnW54pi4ZsZWirTObJMqvQ2JieIwEt7srGH1UxP3l2pcbR2Ez2Fl3f0k",
-	"/rvjCWWsnptOfUw7e3jw7cMH+w+3iT/KLRdb5VqCoPV14biMx5h9/QqVfnehVmjbLI2wJhzOaaNKpR3E",
-	"jOSvHez/LrNQsIN+jNbl4jNJrd6+Q6vqA1NUuMerRiwa46heynWQNcEyMAHG0q+3+KIQdq0mAqIrUPWM",
-	"mWnE2bKqMQtqZpp5TzTySaUvT7G7u9zO0EnPluKEPzc4Kg4ClhH24Bo6Cb41SNmEJ2+gao5TJziXrNWx",
-	"QuyeODVYHhKDNLmQEPRJfigjrFJUakzJUtTKOdXYMYqZjAEIjMJgVZ+GBVHfobisdMn2q36CunNi2qjm",
-	"wgC+KCV3Z3LaFN7ewvFDqBRVUi1F4gaIE5dirYWw908b1w7bdEdBddD054hrxyltoLpfJdBKCC63tKHX",
-	"YIpbgsufEsMJJfqZ9Y09nL20YiYb+GdhrK3O6qCjgGdiioGKUAm/qZzzRUHhg2KfGgAZFUDfBYWMSkdg",
-	"y0L5EmfEHKmqhEcWxPMFWpWmcVU9se5fDJ3f8nV9jVj3LzZxjSHz2OMTC9rtQs6Z8Eki7u02yL+S56wx",
-	"V1xBj4rSti9bj6e5WDbnqmCXDzxG4w4qLvBp6JGDzbGGrdhs5YxWTS8EeJsmNHwtiyYR/XDFHLnjp7Zm",
-	"wuz+rWyZu3LoHkvmkFI7oAV+UUSw/6mv+V+KtXF3osjaGlMm5iMpub5Cg8wowQaGegteTqWSBUBQAVEL",
-	"HwbfqL9yY/AVQpaPvbMb2vrh7St2tlNTcKhvJ3DzU9Lvl2pb/Jwixi9VlP7MdsRrieEYMTLQOkHP3sg+",
-	"AQ8jXrdvjEPq3ieZdKCyapO4yvB44/PiCju6MHOuIhzCZWnFSuAiWAerRGCNpZbvZVWDkttnleAFGI5Z",
-	"tRX+w6n5otgTr30VSB66o1K0U9OUVObR+PpkHthkzOJXg6IaR/3lUC8wwAeO/xcKgUWLutEWQ8veY435",
-	"BaBd2EA3/sB5Sno3CJ4iKYzXb9EhwvE0c5doBagTEE0jVkUtFzb5ZhbB93FMCaXCJX+wvx93dJiTDx9O",
-	"DjbHUWOEHgYT1isOyFMR3KtC1GLTYNjUmVJayNIsnCr/U5iAJNzFC3+0/6DXFIV935WSjo1/FnMUTWvj",
-	"0fuVm6T8xvYczm334QDdPaXcTrKiDyTd4BOv3OaUxkCZu9UepyFNYPAZWCZq2sb6xOkVmzAcqP9vme1U",
-	"+nzcyYOI8NF9BZvVYpIE7GVQmZgtDigW/HAja1xX4v/NBcOo8tMCwc6le7bjkRiYtfBo/wETfZR3vrKJ",
-	"mNYuR5c3GtwCxd+9TDOIqf5SDABbmORwCSabermWWxCNA1GLXwn1YapUGawDBPwAggH+FcG255Vz6xaB",
-	"RIK4Jd2/hww3aP+89Wnhn0UttbtVi8C9dz8fjB8/zJgAYG/OzT3+ksb/PR6HO7MN7CjZ7P8m2XwuC0G4",
-	"CBJTAXn4/c1/YyHpvvqwMI3bakIA3QWxX8Cx1sYIXIN7HAtTl8o6ApgZc60SOG0hDQ+ufq2u4KGgAdFI",
-	"oHS21KGGGH9JyToEmdNSEUiXOF+Cg1DU0jpBqP7Ve19CNgLUJJ4Z4C6VFfIMFViQn6RrwxNMpU1qHIZb",
-	"kTicaNTctKwesdoRj5hw3KVH/5mHGfGWwu+1sS624bBKgZxL4HGE7grPU/lxUfy/e7TD914Z64oAlYxz",
-	"NrOZTSyx88raAFW09v6f5MLG93GPxOE+t4FJV4RgnUwGwKxrtOwGlGurgMey9o+g7pmYgef4+i2Jw8Me",
-	"J6V3hxcQKmmH59F9t8PztK4Zgb4A7lkXTKtwNApaqe98wZ6FapCc90Qxte+LlKpNvZxrKwpqvRhTuQv8",
-	"l0uBFBTMNqlK+MBnk5FrlZ4aUA4Kj1ZeWVE49cGRhxIL7j1+WHAlwbNKy2blj/eeOFUfnPfV20WjZGkv",
-	"lHIMLoRoVGh+MM18WUtfdaRm7G65MNY1ZnHRayCDF6XL6x4jXLTReKT0cg5sz3+e2vfA+tZvV3jw3nvZ",
-	"QOMJo3yBnfzfk9ffvxqNW989Pfnb6N2uJjYzdcrdoy1v34g8m6MRLWPGCZC9DmdV/VtlPNKKzBWV8G0h",
-	"tlECxkYheBAurayv5MretNRD7mbdGc0bEUzYDEhaPF14h4KR1WDSBKgGB8kwtDd8G/nyZphviR21ob7h",
-	"jfnCrbZhfj812lV6yUX/CgKaLsLNiiEMZGaMTJCDHQoNvIVuXK4AaLjdsItjKvRTMNusPK+CV5mJEt62",
-	"R3KAwj7KiQJKbBR0w9dQ21Q6URCig39tT3wXJBZ0QWClIChV71TzXlIiJ/TOEA8IRRgM+6FMPZlDGX3v",
-	"4HGotwq7QlsfTKQ0qIjK92LZ4MoYrWwse0KC0SO/vUFK0cAzUS8v0JyLZVU3ukD68c//zS/ZH9HM7YyY",
-	"MvVSbbyT07fPj7+bvHx29PrFi5Pnp0X0BQEtRxrzeiKKWRHZnkXYRWOmCshmT7x0nKyzaNRUlUpPFeFG",
-	"xysadlcrxaX/qahbIe20yMmGaCD3BnWsAUpagM+wqTBh38Pj4ysdqqcOz9R5RS7ApvfC9bPt80gd7B8+",
-	"zGLRdwQamEuraBjrAX7dWB/AYw2vFt5woKzrGxsuU48sIO00kQToE7S7kyDwGsf4AoYWBIHv1VX47t3H",
-	"nbD0h8Pz/+pQ99fm9GdzhailhGPKTC/mpaX+Um20wnqHzAvxQOUPS8+0oIP8fPaTuQyYwxdRrqXF1H+B",
-	"FQY+rYj4VyCFu5EPr1m3IFf7qyMfYkjoBtxiNDGw5SUV7yhcgy0OUrPi3vIB+cuOwGTQluuvH5JslpTc",
-	"5N/N2FKbc3VrRv27MmLiKD+PFRO73lZ62Yor1Sg2FpW/zrpKbzuWMDbkbzl5gyE/4BeragymxnaI7kfv",
-	"cifKojzen2FXva+8eY9hhrAYqfppKeugDNj12qdTs9RuLPjiGAu+TfA5CYVqqYwUpmr5ZiLcGLo6OKCD",
-	"u+WryXq7KGiStu2S+Mp66YnO7VUiSFnUn/5lzFxUeuzrpaZRJKiiSVLwVMPd/mf0HfdhfEskV1m2uAkG",
-	"OcnSJ3Kozmgw5vNKNiVd76wfBa1mg7/whPbrN52lG5xQGnSXge9JVFpIAXaqWDA3hK3NjTPNHoesHWsh",
-	"m0auhKoJjbKyPntGFESEfz94V4yJnD1E1wE0VGlfPgZJGkp/EwnZhZpWsgbXWyOnDoGpYquVFqVZQjDT",
-	"T0uD4uiPXv+dVaoui3Fa6FdUzqp6xgDvLMqyCxDsGUiHvrSvkPwAjdaSZiYdfwt2zmap0CBwwBoFXsr4",
-	"zT602rZaBiJG02TxDIW4klPgCwaFVLTiKDqcLGRzuaiX4O1wTTWFBipnKdCNENTiI1zlwA/VhfrncLDH",
-	"DMuQVlWFxcWNLeUqcWswdltvMTFVlzfU0fB2YvYVlYnA+5CK/CeYsgSLSZ0WvJxXdV0lZzuvUFba9USP",
-	"HO6n8vjhPn70IvnBELXiuLYm8GcZPBGC2D9yIWTFZhZcT5UVcwC0pGr2wN0MB7SlDI0OCadgGqt03/yo",
-	"me5W0BS+2TKdu9cbmK325tnDr7/pDSC8HJ+fN+qcXK16OVcNxgarmkt+wen9HMoDyTZJiel+meYEzcE+",
-	"ESx9BcifvZ2Kyi37kueMHZGG79JXUJ4dHuSCvuK41aKYL60vAEJhneFOC55H8FDpXMF0GOVJa0ZbgjQw",
-	"AJuSES3XiK5sHGdvcLV3eo02F23dyiix//aCtgqgwC2GFTc3sYg7GAQZsGmHCAYgpPHDkNQHR7dw4nEr",
-	"/sgXMfyKvly5WCjZAMQvoYlUviDMpkLOP+0+my2CkEZDyh3UtLxTHtui4gyTfc3uHPQLpA//OhVAOtvt",
-	"mfYUihwclQb8zykttbODIlP42RRAAyRSmQK4LKm2cc6Hcspd3SHVUBebkip4Dl8SxIUL6xJ2k795d92s",
-	"iF0yGqyyFhHblxYk/jOJLhCvdabgui6s31fogJlVH9aSHMb7+/txkYfkOfDDaIpuxcnKEBdbmivdl59A",
-	"a3VH+QnU+OfIT+BpbaTiX3d+gvMbO+hUJKF39KK9/zP9sTFD4Vllpx5Bo0XeHvkrUClyt6uq9parkhMF",
-	"Kmf9EbLjWOCXH5GrJLp3LEr1vpoipkADzUynylIuHrHQM9mXkuRPRJJs5O1G6GhLBt+XLhEOym5mIGq0",
-	"N3j8MM+A/PKxsY0aYbsX7vqYw+6TZEQKeMB1haApDmpIUpso2A+tvBSgKR1h5vWmQHC/v6VA9KVA+I3R",
-	"cUV3PHFbAF1DFwG9NREZ4GOPwPAn5e6GYPc/B4v+hWQ77MZytyQ3HLOOvzU74ZW5wkxdIYk2RJkwZW2Y",
-	"l2QzEfpIpD8TIfLImIkgp3PltbF2IoJLhYvtqQjy3r/e/Z2SEe69+/lw/OBgay4CzeBucxF2lWL2f5Ni",
-	"Pl8uArNL03AiTsIzryMLmcV9vosH4RekYg9+cVGdXwSjLRwioxXb6vfEU/80WkvokcqKf6nG4F3PR55F",
-	"GqkvsTDHShRYNwQCpjEAG2Khy8YsFlBPqrJiumwapdPgvYN9Uiy8oIUx2wTXeKxXHA/pO+CwS3nG2kWM",
-	"66wzWDynZsHT2MZGTi/8zGFI0Js4W6Ha4pWjiC8Vwv6BA1Y+95wwv/J2n7NVy/Cz6VTReF9ABpcaZAFy",
-	"ZjEabCi6yyvTr3QPQwgm0zbVYUDbr9OsE/FTzSIcvrOVkExpLRTcSiVHfhcbj1ncZ19KHw+gA+rYLaOs",
-	"q+YyOC9DfXG+Q6N/3EN+ILvgfEWpxf7ewf/yD/u6RGAQPVMhaSZ3Dk+9v6dzDAcclxitmGTx+pDF5CuM",
-	"51sPXPxFHaInS7vipeq7WPFXADa1VcgQ+5UfID/X4DS8uWl085FpXZsXVV2KWr1XNcfE4ctrVka8CF2j",
-	"MEPOot5vZtFo4Pet5Q8ilZ8UJr4Z6xUlHHg/6/F6vgF5i2K5fKw5Vs0o6YByAmB0IYatL4Vg7Zw+acyV",
-	"VX1HdZ0WOVPKs4OFxKsdl2pPvJ5XWARyZprABemnnltyqbtxyrfhIfmiPB+4tK+QlLb5PYjgfhGAQEQ2",
-	"fpNBhGqUupVT2mBszFDxFvG4vrKIGPoezNuqAYEDg6ks2Jq8uAEhGpSwA+YpMVdSx0p8bO7WRiwac1ar",
-	"OYV0YGvs9rMx+mRe6aVTZBKsbPj5Ak6ks5Q7i25dD7iLQRReGkDgryBdYhdjggWwFzAIoxVi+YZIOKiR",
-	"F7MSsVsWUKvGR5hUGoKHQIC0e9xRT+bLqV/fuyR530fPfUa79Dl9NDSClF79kJFiLxRkdXnjwDCCvb+Q",
-	"1g2iWuo8gYHD0qpjXyeT6fW5h7Cn8jDW5z3t7/sG0iQbixdCKVc2WuZI5LTiooIWVt4SHSoyN+qfFOZQ",
-	"zUThH1IayzPinWFmszwRvZEtQtp4adDMYxBlOnucuD9YnVSNLcFSMOt8KNHhwcOvH37z4PHDrz9jTFFr",
-	"hYYcg1+X1wcPGRyIbSdt08lCU/KgE3W4L2rZnANdnzdmuSDp6gJCgZtYDIQNDOKP9MMfKVKP2GUofgov",
-	"trzyY1b2WaYzzZofyJtRFsuzurIXqhkn6Zkywlr7PkIJdOoR438Zao6G+CNcJXaBwBWW5L8x+1ZKjMYu",
-	"Kfq6Xgk5x0yhCyX+SDP/Y5IPGX/sLAWswlxJu2xCzCtmN3AwMp89nx2qz31aLLIj5C94pXnzTdbc/wPu",
-	"3q7W/rtXt2hcPUcSSc4zVioZ9utWs/yxQRcmTLys7CXTHuz+XM1Ns0qOb6d4zw6SXVLLb9ChTp6/9VKk",
-	"f0vGcoe0FrvZFMOSTPRLimN531qj3TB2k3evX5e0TQTXwuaPG7CLUyl2+slx+pP5/juh9b9P9+lOq4/G",
-	"nmLlKM7taGIFUi+Ky6oGnQpfDUUkc7fdl0tod8HNtnOyX5aj/Nrk11uJNLa4qRrpS2d9zVIME0dtsIVh",
-	"4C4aBBcBajl+83JDdZPbrkYaZ5CvSPq5KP5LrR4Q1+NzeOavcTZ/89Cv1RO4Jh/AhtV02VRuhfSf7OPo",
-	"6O/vwBCNj/5gVeO/qM15Rb++G4+oVF2fzR0D6rRPGMFnSxJ7SzNdztmuv2zq0dHovlxU92E6V5U+v//+",
-	"AJUpnkq37TeksCLeMYLR6ZLNR7AklUoDICOkaVdB3ouH17uxxluRUT2EWqjIKjXtwwo7WDTmvJFz+h4t",
-	"P0kvPqMok+NGEZhUP/z3x09f/aEdoxmjMmNr9E6msaeb04DSipMxXh7McC5tPrjI1webGMKwRqHUwicz",
-	"gUXbOaU9o/TrGyxKa62d/PUVzxuTsFrbRYOKcI5Uc9OZCFm4oiJxSVdvl/l+vmOjYt74mDTwZzIojvLZ",
-	"lHgBJuuG69haNlIz19/+UZ2JC2OgrOVZU5WBJKnSJc2oVHUFq0ATZ0U2AkYyrP/KOjVv7ZW31GTJYWmd",
-	"mavGh8d4ysU5IN1z8R/Oq0RdhTIqobt0FznYJ7OJoZ4lnIF6eV5pWhkmEwRG8IC+0sEN7qp5um6v36um",
-	"qcrs1r0y00s+35jmZH3xVFq0cOZAYBEc7umou0qfpwp40iE2mu0MBu/MpdKUiYYMkI8hulHO0IXUbuu8",
-	"0pm2juOrY5CCINM6JR7gxp0jjTnFPbSHeYaiNueeXHy1iasLE1b36kK6tEl4B3nph3vAKo2+17rLd71O",
-	"Hw18+jvlLgxddYcDrrpTY76TGg7d6NGQEb3UTjVa1vTCg0GX7/fmCq/StFT3wf7Dbx59/dh/aRZK+18e",
-	"P/jm4cf//wA=",
+	"7P2JchvJlS8Ov0oGxjfa9oUoklq6WxMT36U2W9dSSxbZ7htj649KohJkmYVMdGVCFNyjd//iLLlUIQso",
+	"cNHS7plwiwCqcj158qy/88toauYLo5V2dvTol9FCNnKunGrwk5zWk6VVjZZzBZ9LZadNtXCV0aNHo5Nz",
+	"Jfyve6PxqIIvf16qZjUaj+iVUXh7PGrUz8uqUeXokWuWajyy03M1l9DsvNIvlT5z56NHB+ORWy3gTeua",
+	"Sp+NPn4cj+SyrNxETqnf7jCOtDAL1Uj4KF48FXY5PRfSimK5KKVTk6nRs+qsGAvTiKI2Z5Uu+kbLXbTG",
+	"Jj+Ese0f3t84PNOsj+4HOVfCzITjxYJRvHjqvzl680JcqNWG8ZjmisOZOZUZzmtdr0SjFnU1lU6VQmnX",
+	"VMqKy3NjlSis+rkQlRVnjZJONXviR6tE5YQzYmrqWk2d0OoyvLVQTWXKairrun8OOJB0DjPTzKUbPRpV",
+	"2j28PxrD/lfz5Xz0aD/Mp9JOnakmmZA2ZQ8Nwi/CnUsnGjVV1XtV4toCvSnr+saF7V1paRtll7XLj4V+",
+	"6+uT30x7/V2jZqNHo/+4G8/hXfrV3j2C7t7SO7F7W+mp6tlZvzHSAZ3h0gt3Xlnhqv4zSg1mdwgO0B14",
+	"d9S/HE42Zyq3HOqDo22B3aCnxNRoJytt+8bCjV1pX5baVfWWhTlVM9Oo7WtCbV1hTaZ1pbSbVCW8gy0v",
+	"pDuPDcffN3HETLtGawXsYHJR6b7G8adN7W6itie+h79AK+0+8xdAytvCs3sCzsGlOhXnxlx8YwW8Kyor",
+	"ikt1OoHvIvttj37rPZFZlWVjc1wXhlBo9cEV4r2sl2GUi0a9r8zSioU86917brSHBg8fHh7cz1JhqaZZ",
+	"HnVUlhZ7n1WqLkVBz5UFcFUlp+dirqyVZ4qZ8EKuaiNLcS6tkOJCm0stTistm5UgGuwbN/efjrtUM4m8",
+	"aiZrq8KgT42pldQ86lquVDmZVXX2xjgS9At0TifZLKqpMFpcnldw08bhV3UtTpVYLE/ryp6rciwuK3du",
+	"lk4Uv+Nu7h4/e/L6h6fHd4s9UfxHIUqjrNDGibl003Nq2xLXOFVnlcYWRPG73iubh92zWQ8fPLj3YLxV",
+	"wPBr4EeeWYYneG6Tqzs820tGyUm/3uDeV1OFclj77Hf648M/7LA/xUZ/tCqe9rqaVxk2/kp+gMtZ6OX8",
+	"VDUw+8ZcWlFpWoUN54gazJLjg/3xaE4NA1ff30+EgIOsEFCb6cUANgSPwXjUBzlf1NCIXCzq1Y0xnLwU",
+	"8leYuDBw0eDNAk8RH+QZi8oKWdf4gx0skax3b2aTurJOadXD9Pyvnu9KS1+VKP5WzgpoVEhdioVp3DhK",
+	"y/OfnXvkpgtx8N13926QRZtZj+iWbhsuWE+Xpty1y59zXGzRqFn1IVxX/jiPgwqDElNZNsrasajOtIH2",
+	"xFRatSeKPxbEoZQVUq+EUx/cnjh2snHMoaryUTEWBTT2qEBVg9t6hHzeKtlMzz2JSEd3wR698F8/HL16",
+	"FjtQH+TU+ee2KVg/b+Eu66tjnXSqj4nQj4NFBlzFY3yHmm6UnG+4SujuoN8T2rNKW9PYu//7rlPzRbF2",
+	"dGDHLs9NrQT1sCeORK3eq5rWqLLCaCXsQk5R0mjUbGmB5E/VVC6tCk9dwr9Si6VWdioXqhTF/y7gKTPv",
+	"P5abb5j7+98/3M7DeWG28y+eX4uDLWqp3Y2dRx6Kmc2scj3SMt/olmhbOlEraR3xNnqxb7G42euoezzA",
+	"TWpOGB9u7KVqlJDTqVo4VX4i1YcHuUnl2DTIW1dDnNJSuwEERw92rszpXPkBtemNnt6R4pxZDBUrriBK",
+	"HO4oSnyEwduF0Vahjeu5aU6rslRoWQL1VGk8FiA3VFO0Kt39pyXD0zCu+FxW9bJR1Nf6FQ3WErygG2Bo",
+	"QQCWdW0ucUuCNWtv9HE8+sG452apy081vEZZs2ymycjUh8o6HMtbYqyfbihowRGX0opG/VNNUY4B2UUb",
+	"dw63M+hI03Opz1SJAzwx5pXUq1sY4HgEd/7dRS2rzvtdgl+fijFiDlLDTFa1KgXaIK2YNWZOHIAlhT1R",
+	"vFWuWd05AuZVCCtXcGUpLZwRrlkJeSYrIooftVy6c9NU/1LllzXZJ40qlXaVrK2QjRLzylrYKdOIy8bo",
+	"M7rbvcoIewkkf65kqRpR/L87R8wi7yQNFSTLwoOg5ITr3DMhXJKfoPVPTZmVFZV+L+uq3KNrgV6H1mEi",
+	"1h5pe0mi0KKBc+0q4joyfK80cKq/j/D8j6AzjeoKCKBq9K7L3MejD3fglTvvJcqFFt6lXo64Bfr0lNqh",
+	"Dy+4tY/j0ekqrznwqedroVTTylZGPxJSLOrlWaXH+P3Rk5cgvin61CxrhaqgFM5cKI1KBvwwk3V9KqcX",
+	"wirnKn22t35JAZuu68qqqdGlTWiLbgR44PJ8lb9R4u3zd5jP2C9np824eOYUuAe0SdvytFm9XSI5hFvv",
+	"F1bYLV4blVNzWNpfvE/g0cguT2HNTtVoPJqqxuHZoNsvMfqNFsv54mAUjGfxiiQtaFTLqbqs9Nn/Odjf",
+	"g/8/HI1HsI7wU6WVOHwkfgEaGMON8HGE12c1RfPO+7v/MRpHl4rv6+M7asGOHh2OR1ZZ2DiYBlyNPOqF",
+	"4++4PYvS11JPz9X0QpWoosF8341Hl7LRlT7DTx/HHboNa7QmU4R7nB9hsccsa+B4loQfa/dG63dyWO4c",
+	"Xc6qxjpRoARQQEtW2bGwpkE5ahU1ub1R0s5GszoO5KWxdvQxDEY2jVzBZy2bxlyqcn00cYqzZePOVSNa",
+	"i7s2YWuCmFU1bNraE0enFsZb4feNQiapjVaZhYGzfmbuwLd37EW1uGOwJ1nfWRh4piHSAo13qZabh7zU",
+	"paqr96pRZZRMW8owS/uolLUmNmZLHytic2NdOtdTJcrGLBaqvKXJMW33zw0fSMRs11Sq/E+xH0yWSN3f",
+	"IOPqIcB4avq78c8kPfHx6WmzffQ2NNxHRqdK2KVdKF329eEPc3/jYJW1eNE2aqo0GBZAhmuZWuNGKl2p",
+	"EteN7Ztt5p30vMY71oYAX1P7ZYUimyDBu0QZoGoC3aVyAktFLU+aP9RrN0j37EbW9cvgtzrXSSCEceB1",
+	"3Z0Mq+6H5kk0GcD6+my7jN6SSIHCQVlWdBbeJMyXTfjtRf5T9V6h8cPMRAFCGxih3qsG5uDtUfCvrOsJ",
+	"z6dAYijOGrNc2KKl+f2Cct/o0Si5gfb+oUdr10DS3Ha30nxuNM0UGqJ+87yeRHnkS/QYS76DWfuf4K0n",
+	"2MraTg9nOIklnJXMA1ArtymwOMK9UUcd3aKPjnnJs85k4mthCdYoGXZ325KAjT+uPpNGzjZnnYHLgZ/g",
+	"blGiI0aKriqg5W+sAJ+UFwX3tpt0eggfd2tdNp4rWNGNTI0fOa8WzGHO5XvFyuqCVILcUntzyNpChitm",
+	"00q+rKx7iw92mYY3wzEX8BN4t3nmdn3qSsvTOneR/3SuUOJgzghcFLglbIdALUeRoZ84PR+e36NRfw89",
+	"R3JaF3/YG627AJOTtYP0RFuXE596qZncqsHirz448h55ocGQR6mW1gW30rruM+wEO+NkvYmAPHsB2kG7",
+	"e45gOrvsmT01Pg6b1b/NKGOu634hkMnrfqlqwfcuXCZVXQ9UAKGj46QR+PwmNASffsLGPiaqS3dxnsP9",
+	"wqKbl6rnciUulFqg54gE+NSq7m9pUSoQUizsodRCfXCgotQCVEClS+AhRsdtRwMI7IKE/85Q7aEO8wTa",
+	"iqlYO7uJovVL5mXvfFp7r09mfg7m45ZMRspuZPTgyeuTp2GheC63Jw33XxcsbyldKSsqtyeezRduBUPQ",
+	"hh6IbqySnH57EOWnDX5feFkfNv5UiUIunSnGSYO5a4g11NyY0mUUaQBB732W59HD1weUmHNV5zYWHTk2",
+	"aAWkWaZysOuOOGpz6W5WffL5QJlz6GS6twx5QtO4gkj74xi8SNvBlBIPfD+bessk1WZTcCz7nMxaxQAQ",
+	"bwiigI0e/WqzkAONGU0Nx6CRqZnPlXZ2L+vhSFcGh8qdbJ7mMVq5svdr4wUu8AaiHvKIWeHSOjTYz5WT",
+	"pXRyHJTKb2xiEWOyOl1WtbtTaW4N+AU+G+Ylg9jk+T93MRqDsxFmgm1MWpu2if3DzOzzxsyfhIbCV8+p",
+	"Rfz8GJp9oUfvWmvytygTJpoA2AlHUmukMtyI0aPRM5ABKSBFnClnkd2BMMjWDZ5B1FaiXQpdVY9Gh/uH",
+	"D+/s37uzf3iy//2je/uP9vf/e5TIpYfrukYP4ViObyig5WKMHJnVfbIWSyfUe1IwdcKklxbXfogjLW8t",
+	"/ekc7PklXYCksmS5WVi2DD/gVeoX8yobJPFGuWWjOapVk1Zt2KqUCuJ2T7xAHqbRL6INhSlkr9RhNpVd",
+	"zjL6PCudSKiWtNIzBcHRQGwTaHTitdNryXcVXRLDNjFReraIeP5J7mFM1mW/kVHCp+3bzGr4WGUEwKsI",
+	"3EmLW20Y1Ozm0dmu8dtoi7FDLrVXkwm8rM7QMjF6MD2Y7auH8vvTe+W3394/HNFTGav2wahlk2aumzC6",
+	"5MBH8/Xf/a1zMA6WCPSLoCliDDYpuzwdi7//A63h/2t59z/+MXr3Efw//s3Dcc6GgTbyzCh26eQfumMV",
+	"SSexzWyerG7fmQ/xYT6WHbU8VZJu6zzH6x7M5FArJ8/yvPLZiTwj827lrPh5aZyyY4pL0iUy0RezO69Q",
+	"ArzOsQyWwEGEDQbClCAz2mRgUzuelFxbNlz9w9pgUWGAhYa5nl1pJ0OEWWoe2cSR1hutpVPWefbPFpig",
+	"lyHpEoNX7/GvkmlCHMNmVg7381TayGpp6+X6ZZVw9dR22h7T22hel40S6O4Up0snFo05laf1SpQGbS+l",
+	"oQgruprIQy3miuNLrmqQpW0Yp7wZ9iNrdCUCHKfnbQsbPELjSbnOpGmtys16svUkQOE9daNkuRJubROv",
+	"dF6ZkKgDH9DUL3Fc4Zjmc2lSkxomTzVzVXa6vqkDDrpTpc+iD2FTe2/o4R/w2cFCzH/G00OzY9tF1Wxy",
+	"CO1wQrefpyuSfqR4T4wbib69llvono3kHZk/YRp4Ce8k+V/rMl27Mttj6e7Ci5lYNMoq7cYJZSbBn2Kp",
+	"a2UtSdLsuVzftk1265YAvyUJaQfJNXuXHPkQS6PpwI+3XCqC9PB5hTEo98Wr6vF2NTmvH8PYgW/dkXb0",
+	"KCUR/AWamrow/OTnt4ZiPLZ6rHoJ7DA5Zgf/LgSwkbEkzhfS+oQze+InuL33x9EDAywsnkBPFD4+bKs7",
+	"Jsdj8uzCVe/VY6kzNuy8IEs0eyo1xuxNMYu0ExZAoVtLjYlN11fEuQ/fb1baar2VYcJlZdmQttnxAvOS",
+	"tTXscSkpLZYtcN6b3aNvK2l7eqcvNt98j6U+gcc+jjkkeJ2DJEtMIyXxkPxhdvhCY77c9rAr/NU/HebX",
+	"XmtWn5Pl7aEy05zwIrQn9WeOiKWQWaSpCoMCZ5UqHwlpBexIOa908HS788Ysz85FYapyWowhQkhqUchF",
+	"NblQK8oCp/c4zFafCbuyTs05PVv7dEbXmFpYM71QTvy+mDrwn4mjVhAnpjVKbfRqbpa2SE160NhoPIJR",
+	"jMYj7n40Hk1dDZ/9O0MD/GCNfqQm8e/X1C7+fbSo/qJW/tMTV/s/j2IvsM6wTj/aXDRiY+qtJPjWsFol",
+	"czrC80Ypzop54bz5Sc1mahoce9DJVqt/EoSu9frDHSJM0QUMmjlxdFkq87O/vj0mrGNOYTW1shO7XCww",
+	"QK2fn8DhXBEzV3pmmqmigHAw4oGzxo0pWahA8i7EVGpxqoS0tjrTqsxxmR53ZXdI2dUhElpbmW2cM/FX",
+	"Z9QbYj3beNWFWl2VV1Vlm2YWjZnD8i5t7ul+7/8O5I+rmZlSXdP2eUkNUB1EAV8VIYOpKpV1/MB8sBYV",
+	"Dt7Vgln6IsROQirvjP1iziQeHdiVypKI2b7Cq3C+MVQQn7h95xe6u/ist+8YT4O8j/3knVV5AgWjsLom",
+	"hN7OAUCBTi9BQdrtBMA70KG30faciDVRmdSEs+q90mP4MF9aJ9TPS1njAF48jfm87nzvUx+et2oB9mNK",
+	"kcVnxmjDotNTGmaKpwaMWI3y84DxGu1d3tVshs5dHz8Ii8qRMTsftbn88IKep9w+/nCwzu/7TleYktvx",
+	"mGmh0GNfV9aJRs3Ne25k/ZztloWYzureYcbysK4VdnU/PEXHatpQ4mD7pNjwfaDchbT20jTl1nuc3+0/",
+	"ute/tLGZX9ONvSwr94xQTa69OL6t1fCIricUzRUirG8xnGu4dyvOY0PQ1fo1mMJHdWGionDRgpPKschr",
+	"IUAJCjtKtYsxs+22SxuUINj1sj26rLjMY5oMUTGjGgavUUZa5i5547PV/ARIN0OGneDAcLiPFA0cG6vA",
+	"V/Bh5YkCHVlzOT2vtBL2HPEkYryUp6m2DnYdg3cPGFaSyQWBr6DKjjkJAhmSFXNpL1TZGpkUpaqVY/tR",
+	"GMHo0QgyzPbeystXFGmwy/gWVX50QB1h13Gly0eieH+IUd734L/e8UqYA8CdruXB+7zBFpgV3WMZg92J",
+	"edPe4Ld5v0Lk3aW0IfLuZrZsapbabfQ9qAVZppjCQohZZRGNaiXscj6XkMJpOwRmK31WtwDMrhwtqJom",
+	"x5N+OicvFXFFz3UMmVgoCeQ6VDQzzaVsSkAV6kVn+n93nvun4K/C54B6rxdNPsk90gYtt9XsmoPLicg/",
+	"6urnpUrYMu5QXhC+Bg7dWmMduMWsFf2XLQbN0QnL7XjyMHFexHb3Rt2LcvhKsUNps1GUaLmywhoxk41P",
+	"I0BRyGg0Unt0l474M3wgjaJWh4xkKjl6T0iMP14urts1g/0NRurbTSeyKgNX88ZYpASvlpmmDFzFZzQH",
+	"pnF5XtWqvRe8cy3W6+E3rsxL+oD+fvIXlEQ7uNFtyYRijMEnOIlmz+uHfvX4Hvi0Cdk0cALRAEyBE2Z6",
+	"4QO0PUEOBNNYs0PwkxyQ61E6E1kricZlAuqVV9/2oEkWxIYLDkJN0upZPAIio7iDStvlbFZNKeq8YN8K",
+	"v8ks/lSdST3GsA3vCYejulgQ36/VzLUCTPimrZCZAfmVnaw8b+g2F7CQeIFQ9nqFf/Aghtq3YSVeQ0v4",
+	"13PfHH566tvETz/6hj+OR4/l9GJW1XXHpsOjeYTIIG56Dn8/OMRULA97Ax8P0G1BP1Nc6sHhnf3vTw6+",
+	"fXTo41IBlGT06ODbe/tjBotJHj042Yfn+FHGVRo1S61pogQSkyD4sO8mtHD48GT/O9/Cmu1py919ypPn",
+	"2zt7v/iVWENfCRkLaRQ3zmCOyluDnpVUOhjCSyB3Tlo3mTF6Ql7bwi0I0A84ywDfRg5aDw/hvYUobKkS",
+	"uGFBoymy0w273TvfmPDDBP387etXYlrLrqDaP8M+5KQE18KKU0VoLgEwicJpTpXSoApNlbWDl3QhPejK",
+	"OiFIweQWyaGy4lJWvagLgeRz4wfGFvfCujhWPzX075DKRoCa5gy1wVPlLmFyBZ4SzjFFei+GKwB02tZs",
+	"adSZz7mmvJ0xis/AvN7z9W8rfWEHLmkAlxo2rgCZ5plePOOl0SoywGHczrOtt6EV/81Tas1/ZD747mPk",
+	"JdvBw/jUONEoWdq8x837kK9wAQaEOBrQOGBoUaPjCAHmT2NyPeAG565CP+M3iCjd4edbGO9uXHXT8a3N",
+	"JXlo4JE9cWLwvgPNN1GRplJPFfztT9xYLKSlcAym/rEnfToG1F6Rpc3NASg70mlPbMAJioalJxNC7R4L",
+	"9QEu++q9yuLtQRTSN1YUHGAxkZBaDtPxaSyezFIgHtFmtLJRUXyIEYwWcRPNrH2NwcPkBan0tF6WHf7Y",
+	"P/GBsiM8ZuaV+5dqTN6ySKu9JUAqyBxItbo3fvRCLdykNvosj4QIERq4RsBmraAHCWrL0jpfKLUgqkKv",
+	"0Aq/hI8Ua3EtreYaYZedNdsedOhjVxL2maawJT78ajHxhsd3Gza5RfKP5U1kWPg4p683oRmZLckBmvJw",
+	"6xp7tTtnNmc3sanKs0yS4OdPOejzSzLy1NbNp5kd+6dbiQK5HEHkWfiOqCwwzQqcOxhhVDwCbZM55oQe",
+	"ApxrCM4rHhFOFmcNkhdhyW4Hyh9U+n3VGO0F8FktzwATjuC36H1k3/i50wKxW2wdvfNkL0n1NLmoYn4h",
+	"tTFUXMGJQC7h0ZsXo3HymXML4xdvuN0egIQQyx82p5/WjpP96zOMpUGZD+99d388xFRG+7K2BxdqZZO7",
+	"TXnA4IKe3wOM3j3YTWZRRfviIyMc+TvpF07aA0r/I/5fQRkacEhxu9ikDTBpxOtd0sY4xq+q4HJhfJQO",
+	"Zgv/Ono0Ol+e7vEPe1MzfwRQzqNgjoUnPNLuf4xQLnIGImzZSPP+QQfqZu9gz4OPQSSs1CW8SJ7kdCMe",
+	"HBz2b2PS3jr7+NnYXFZeb0p5AKMP6dp8FAOCAvrXfcSZmhsHj5gLgmnfEtLIedM/m010ecIgPe2J5IFW",
+	"jzTd6MiXaaAe458ppQmhD+y7EG18gOvzszVXe9/J64g52Ex72tFU1WOoyBjLXV+mCcYzJHn3rc0SUmuz",
+	"1NOd0upBN7/o8/K1GvcwvG2H5QAPPRq7aFL9FPIjOopzERKfdQevLSbFBq+Yffp4aVcn/mB3gv1XWUJ5",
+	"Kx3qK4IgHdsKgVme1ok2EHEjvRXmptrbpSyEM4t2aYj1g3wu+0xjrZe/sQIf9S37WY3Ju7EPjO5g4AwC",
+	"Ox3GAcMCjnljNu7m9QnLt3QN2noCYGt1lePNuw0mNASxUtmAISXL1bYwIegKBTHg9NG1CrLsYlAsEPUy",
+	"HjLj51Vw07UnPqs+9GgudJt7TwLnznBdgg/9QC9MFxtcQDOAqsbkpWf6DOi414facy1IjBlXJZfKYPwa",
+	"8ovPaKJCnnoZjYoCsM9it6vCOumWw6nhmB7PWcOWaRLePEQSwOpv3DcksMym4SRtv+E/0JY2julrcITj",
+	"GtFkVubMw7J1HFJWTZdN5SCJovAo4RY+8PpTCEoIprJ5G302QtUnddgwwaQ6RJJgIV5KpxrRqFpJqyzC",
+	"FMmyjNB7WdPtFbZ5PHKVq/soHcNnT5VAs9JmYs+5D2mBfRfjSERh7zfSzXGY0pq0GUiDzZXVDMuV+INz",
+	"Lu2eeA1s6rKiwn4xFQufJQVyiuBGmNGtplWpmB14TZJILjXrchMwFWJwAzXLMKU3vslIn77t8M2PoZO4",
+	"Er63j2O+iXOBfxeTvM/4rZoq7cjn4YyQU2i/ViClh6JWAdVHnoWL2NQYx7/UyRvBP5ImuXEVRaSQFJh6",
+	"PT4Jw1vEXEm7bNADN/BeHxKn52v9ZOIFGOWNnFR1RZpH9NwffH8IANV734KGd+9+Nr4wdxscra0V+Wzi",
+	"olZa+LUYNtFrQcAxPPEGtyCFHFYeus2bU2bLuqax46HidsZJfjzDTY5T9GFjRC2bM4WtVo5JiNUcQsLh",
+	"pH5swskLpUmmI0uZAqaCtmj8ghFpyYM/0L9V6Q2TDfXZdpeEKz2rq7Nzt6F1JDEIMwD+sVIuPVc9sJxg",
+	"Kt/Gof+iFg5M77U5C27mfqi3mNySOjP989GXeYSGd360AoHbNE7pHm/6XH6Y4Pb0lzPBn0WNRqm+Yx4i",
+	"+ddXohes0Cw3rXmIN9tdtQEb0NRkTMtv+BfkHz5jemcW8uqvJyfiwd5+bjl7ljLatNtcoweoAR+a9OiP",
+	"x9W/AivqtAY8CN/qbBNvYWUpEWPggaNR4BuT3OE7Jm4n0EOX6WYs0JlmwanQwGAa6aIngU2BdF/b86bS",
+	"F93orv4tpqEZPSkre7HDckcXntEC3sWYvp1QLUPvDRtEOuDVjbl05639wasyMKpIzeIHdSbBS7O2S7su",
+	"R6P4ttiMHBKe8mZ35CBOwU2ul66PGnuqVoXwND4uMWscFEP4Jjk9A2MSuujy64PpL93dpngeFGf1pRXn",
+	"1nrtZ7kdz69Obzps+hyrLCVlb6hbMHOkU+m7+TBKDfYAUqK2lBrYemA7Unnqj/QomwmyZhf+nRhXchtG",
+	"EQO+HBG7bpFaVqDHXo+medN4X8JKcSp1QTAEMbHeJvsIPiOlywmvXvIs+AAY+SbDWr14f1FNwcp5Kim5",
+	"MjS0LtOnclkforsvBgLytYPYUEiWwu2nariVjTgexc8cMIExJgVuKdXB2WIGjpltVACsq9GqD4sgHq6P",
+	"UedLl8CKctnGygrfBMwE1Knt4CH9wMO56wH7ceqDw0waCHSjvgNqPwPLby7vmAJN5Kzg8FsSUs+x2owO",
+	"xvAZ2+ptj0dJzZ6AkP9wHSH/qXetIQTqqdS9cn8IhvHA+fcOHtx7OAQ8P0Rm7VKmMj36IU430Mi2o4ox",
+	"WuuZ8vzt+hD7YjB7KuZE5fsUdwwjFU2DgmMSJJK/fiCMd0hPrKZ3oLwpcroBXruk+JxqrvbEW8xkaT3D",
+	"KVrzAbEFfQFy+cVNKsx1ERTLrfv8DPxQT+BBWHZfNG99lRIz5mZrzZTugsSmh432T+KpcpIisGRdv54h",
+	"ouV2ykT4yg735xDOCZu6MjWHzbE4jLJSyHtuabBwL3JL4s2Pj98+e5mnGxSEWXAdIO3S46yTDHh+ChOb",
+	"VdOsFHi8xEXsVOZNXsmD64JyP8FIsh6l38OzDxwjBVllhsdCCP0u4I3mvaxTVtZRILzY0p/S3z+KC6UW",
+	"Ega+PpC/KLW4g7/lBhFhIklLKCuLyAQ9fCIpIt3O1HjkpotHhOG67+MHsopwagrIHDGI2MZYnewVuFDN",
+	"VjzUdCkxpcW/kkdY4kcnu4b2Lheq8XVU1luFGgyTPnz71MAADyZ2hZzi3+PY/1f75uhjRQm9t9avO/OU",
+	"8js7NV5nK+usLNpSn0NwjGrd8kH09cKi/0zsMUrBweq6XSCOK0Hdvm5K1bR7TeXzXAzhLYzi2AVm5Uch",
+	"6zrpnz4ZzdjzrL9taPHabtJwWXy6FP3+yMMT+LpTvffmww4Zz/5vHpOsG2K7yqsDoCFmhtwsySYrdTCO",
+	"4zWJuYpzRNqQoYJ+Wpre146jwFyzUNqGErRJyNj8WjG5A4HXCEaMHs4uWVpvKyNGaQxY7IvJsWQGqI0l",
+	"cxRVJUZrNSWPrZUMEf8lsEiIsA5YIFcKIS843+UICuzrj2CLBFVfWa/eUWykly5PTbm61lLeTFTqDkPc",
+	"OWx114JTWE+O9i7j7ElGNhZYiCekc4nCb3lxjSXtBicss/D3GcyYJ8RpTa4Ebp/vKr08K5uPmA3FqQM4",
+	"+tT3lOVip5D+ub2wFkaJMRwgVZy2XVPJOEmY4wS5Apau4JowwEe4PoMolSxFrVwnEbslpcpywk+sD+5p",
+	"8j5xa16PDmAAfOXrKdVldJDnhb/t7rDozAJGMMZeWExsqYy4NBT3sazrgSJuT1rjiS8tSmUqKS8wLUcU",
+	"E+gaZU0N7g6UeLL7jW9PpBsuCMYg2b66QZ04LO8k5MBO//5uUSjMXDYlvUlRSidPpVUxcNFfOtaZhuKJ",
+	"1RwNR/CDKF7/IJ68/uH5yxdPTsTT1+KH1yd/fvHDnwqMUl6xpRSufMrCKYCSimtaVLf4HK/uoYKK39tr",
+	"TPLZ/ws8jO5BpzaMho90gibCm4iSAxor4XpXTYLpgMcBF4gSmbS6RLjQwapdb6ZCv9MPnecbvAlZ77pP",
+	"fR/uStjsXMQ5X82xSMHluZPu/Y4R8bh1mJZW2UckaxDMDf51nyKMKFa9SLxjrqqBC6pL/z7IMNNzY5Xu",
+	"C2Xr8+P6WZvG49kESwovs2l2cG0P9E4am/CV0PU4+iiHkZg/ZQNNHpb17yGPDrKz+mPIptaMk2qHQONW",
+	"5sC2wFDkEgEgkn04PlXVq4fpZvDskzVLFceaXiR9EVXHcD10J5WXwXkhtjt3Bq3n31RzitRkbN4QiBb2",
+	"VupGN6XzoFWY9nCb82JDST+fgWEw8s40hIeluq6DbD5O3vi+cQn/wvx/fSCw56IAWRRzcVCLm+F4EqlL",
+	"gBCNd3cQEK2vV4ISRTu2jfjHaDy6VKeTc4Px/pBY7svpDYtrgzE/9i3Bh5/U6Z+pMfh0XGn/51tsNJ1v",
+	"Ynhouf3kpVx5MBD/LEwbDOuVPuuW5UwlWQzyQ1cCmARhy0iQ4KAzdgGi202Xp9BL6/prltqml6SvJV4R",
+	"NGUU0edpOFUFUCQEYFnmxh39GV6yV1RVhvRI4OAbnJQxAZ8bpQ+wSHjw/UHmKeE5x6EMjUz0Q405+uGr",
+	"J2mP8ahT18k++jGkW8uDic37UaUkgMd9nQJgVgWCtuClXNKuL11cd7ilaPlo6SB7cNmcqaLl/l1bV9gn",
+	"q1whlhr1KrDhKNnUFebKQPd2LKyJbtG2LuZRVr0eFDFLu6IykyUGBXEuDmW+ka6FkmxGc0JsRCJIOIuW",
+	"IGxDL1THszGXoCLFGgmXIV0TXmJ3p8e7gVOz5iinpfVCCBl7UJtOgxFy6Ur/CQPCJkP4J09vKnXblceV",
+	"OyQ40cCUz+vLcTbMwWgALYL3ll8YI1YJbs4Id5+wFmDlO+56jA6d8L1FZuHkE/yWXhj8QOurwdj0ldHH",
+	"PD7/ySzChzc8Vu/hoxHzgzRu+vBMl8dh8PTVUVk+D2Nm/6uqu18dleVxey7h0db3rVN2fXusb+k6aSsR",
+	"12l9OAE/twdUd7unPo0AWnt6I1xwP9J+GEBuPmCxeInHdseaIV55gVsMATcSDjBckwEv6IAkrc0JWl1U",
+	"+Qd/+evhq2//30+P7/330/t/PjnKvqMXOSXqucdzvBgnrOpA/KV6HMYiV7WRZVrt6xsrsD2U/x9Lqx7e",
+	"by0BSLBXhSbEkA/b5bE94IQ4so1IR99YP4EQKY+6C3wAjiyt+L/Hr38ItlQ/H2KurlnqqeSomof3YVkG",
+	"TZTl4OHibIyKidu6nnRKtxDnhfIEH6GkSLXsqn+pMg+pRCrEZBCFXwbJZjhdN8rXbM+Xct1OebE4+KIx",
+	"5XLKs2zMZXbvbfUvtTmcFhhirZyK+58qqztpFLWZyprLgjOhqJj2pZmiOOi+15OaLRjACH1u1N6lpGBN",
+	"mvUdFjoSPy/FZl73xIPBdp0tWzBiUyknsTI1CgGeo25VDnCmUWebx3msatUTVvisQvmqqEpLVhZZ122I",
+	"gzboAEb8/X2dN67XPpWEz7dOuBw0mMOzf3h/vGuU38eNM7/2ZR+b+tQgMUPQX8qOoyDUkr0RL+xTNTWl",
+	"Kt/03QdH4rTSEmFn8YnI9Y8XsrkAsBGipKk508BEPSgnnj26CjDd4HQ5a/30jaVqox7vVK9YDfAdIdFb",
+	"6O/J49dvY/SL+iCnDgFolZjLBaq8sFfUl7Qep+oNgG/0vUWiOkwkFM+AVylI02vbc8ivW8jGwso3EB7G",
+	"yT+83F2wjsDvp6cIGvpPvJdGv/xj5P4xenR4sPfg485IkMlqxNDBkjbtmjDO89yVVli/rWCaXfDOwd8w",
+	"KTbS2rOFnF7kc0D/uSFE1S5r9kosTidz5ZpqikmmdBAnNC3fl/+Ydum/u87MLe6XzV+rgaixeqXgZ9eg",
+	"epOdGZyeyyftmLu/etUfjA8YMH4ibzrq5DxyAWzdzEibpk1gyHeEz81mBwwfHNcuzRO0NXMeACnFPj0V",
+	"LkOzPHWzZX1jpSSYwDfwvOM+QuAfkPli6RmlXcLumHCTTMFQ9wCDakfjAcqRR+S0Ts4XnqSY3DCOntjW",
+	"vLKWLYDBn7VSshEAeYusLyDvoWtI1h1XZlpowiOA8pM71g3MefOHkBhNaiuJrdmP3Sh0nN/EWq5U+ZSE",
+	"qA6qZOm/PXywn6n7FF7pv3PxkY3paZ3x+lY3jPVVjE2+gvZMKNzkJB6+deVSDWkb7IqnUXkuP7Fantdu",
+	"U/zTqOWem7psmSB3V3D5x1Rlbamr0lG4AqmtrM8aQYl6WkjKLK0r6/bEa6wLBH9PStrmCTdvC0YK85gb",
+	"t6H79uuOn1TNw5/aiNMbaWsYVg1OYU19Q85QLoMzcPuJsx32wPf13+nk5cFl+ei0fvw+/khkP4LLvVzW",
+	"qvGDeTTyVVv+zwGFWh/wDB4dxP3i6sm0RYdhZYHfvVf27rd3p7WxavTx3XjEN8Do0d/fBWVhvaDyrgpP",
+	"ix9llJ7Qa+5M2vRQJk700lxqNBUREBoHKnk7ORwRwUekxViHR9QMR8qcJyDonZE2yi6MLgcp3m39KS5L",
+	"nuQIpa5kdK8Mm18s8qdHLkLlB7wd+bKks/T22fEJFgt6f8+DBMYqlK3SjbTQ1yoRtHSmJ7iWEyDobsfa",
+	"uBAZCkFcPsiOgDHQMV9CXBkEg6oARMT+6mvFfk7PTTXtRRfi/li+pJA58GhQsaqaE6tuuJTlOAaR5wbF",
+	"P/aUfF9HCu2AdLx6fJWa17T0PcsEVQnpfNJWsocvcTFX1pcuhGNrr1ee69xsSAORAZ5KXijrawr7ADgJ",
+	"RzWFk6ZQSDzokqFSr0VOHGPeKWcCaRWgayo34ftnbYFNU51VehOKLK0twoIp9yiSwRoa7BixYKl0tQN3",
+	"PArpoUwaxciPebYUn1R2qIRxX9dH+V41DSZm99Bm0G1otCHNjAbpzlU6UDpFMNjg8eXB0tvcm7I94phz",
+	"qtEbSNLHbSNm5jmGutpxUpNWamB36Hgg8i2g5jcVOmWAdu4ETZtSODVf1NJRTAPnv+NQ26vHELC/Q63E",
+	"xy1fnd576yrlVhwXskX70kVbIlP/uJVq1JdpRASS75Z+o97MpY7XR2sh1PznDxMSUFSz1sVVqipl0LXC",
+	"MZ7jrPEkw/Z7wHkCpcL9VPXskZA+DYX551JXZEHCBUTbkTONmnCR1QJPjsdhSRA58ClkaUo24InHAr2F",
+	"LOXCVe9V4a83rp0jG+fjbakjsi3C09bD/hQL1XAGdyvANrwRC9RedSn70KphU9GgKeiJCKgm8fDiaD3k",
+	"xJU7x4t8U8U+CWuBTO6yqZxTupstuX6NbL3b6Itcn/CLT6BfvzwbhSdr2j3dK6f6uHhIyumbX6X5WKaA",
+	"zURGEuNqljVsvc+FJ5tWBw+MlEcYgs1pVxsTgfAZP84oaIT7py0JDJFJbR7l/boV6nygrzf5MMMJBxv5",
+	"d/e+0MDS8cBREkJxKq2a4HCK61S221UVaq/QNeI9nqr31VT9aLPxEfWZaSp3njGV/BmLCbURxs8lKMoJ",
+	"TqI9l4cPHpIt/HTarBYub31voaX1Cl2cukX2uoosclSLid9GV61WqvTA5Vxy0MN35BNe+vH600Tc/hwd",
+	"eEKcrmAhOFItRVS7uRQnDnaJe7J5NwEJ/5n30rS3ta76kCEG4xBwjql/fuBQuhYNglAYVRp9ahMWCRU/",
+	"+nc/0m+TgY26RId+ebI5tJ6BxvAIH1Dizn/G/EjgxnOuZL3BOrEzwIMKc8zFKGOczRgM4PTcDi6Y9T3N",
+	"GT96926ACSIOaatTvwNA4Y0MPPnNlPACl71DBcQ2Ro/uHxzu71Ow0+jhydOf/u89cOVvNlERWj2KrvsR",
+	"6xP/5uJ30LovfkeJTftxzwHQZT+4f4Dm3u3q6iRK6i15t4POycuQ47To0wUBEgdeBP9N1cSzAO/nLaA5",
+	"gNsUxbhsVnDNXb24rA/HprXItrNW3yffYPBPkdcYpaVmrsrAaS2YbnS68spbxW7cRpIQ15BNoccVGnB8",
+	"jQUYcn5TAq1uOJRpK9ZHy8mVWGqyQPSk+KwVh5sCPC0yu/ZpyBWMG498ObGB0bbxXD8J3cTv/hw6jN8d",
+	"h67jd1xnLn4R4HaT9sPAPsbTPGRnKArdo3blXARb2CNvgKFWxq2qLLyRIfFuvfnIXn4ZbDbeEDvmk4g8",
+	"5/WUlBJsYCdhoZJhDOHRNxCe1G7wRkTUmHrjITCSMOCM4i4je4T6l/oMNhH0c/+a+D1L/WAYPp/4r4s/",
+	"CJPInC+edp6j76uy+EMaEZ+MJWKBDDtEcYr28erH2E7re3JPvniK9B9/+YEa6W5X2awmzTJjXHlC1ksW",
+	"hxhBAvyBGLtE2AiUOY5BO91wvyuAH8QcgJw7vrYGmHgKr2PZWoZBaLWBhQepzWjvBbR8G4xxuIorblZN",
+	"3DHWYdl/J3R8t2rQu2chmqqyvrafTbksBj3y1H3iybWWQPs96lR5553GFMs49NZttjEovhuDSPB0/ost",
+	"J44GNQQ0IRLbmyQDIJHhSIkaLZbzxUEakf9oNDVNo6buzrlprFoPJIuIkZt0P0ikjXWo2MxcGxt8ekFX",
+	"Y8N0DxCl96+0rmdxbAi9IZjcyqQzsuVeyhY2oa82mcS8yFOCjKwcNrZZ19yyp1vTLDa/fjOK6/rUuiuX",
+	"FISEVR9QQ2Rrwka7YFAku81EeZxOeJ0qoaCZ0oSbGh7kRnanxi7pwdQ30Ztf6luilY1wYfnlj6/c0Ppv",
+	"iFSIFqQRWYNG4zazAM2d7tYJRHOoktq/waiBMIcvtpZmZ/6bEWEwDgCOIFXGAJnb0h1phTyTlbYuvSHz",
+	"xDVU4g3Fya8QdtCe1WbBziYRcQPj3lJBP2qHyKBUGbVEj4+UYFD02r1yJW7QnZJKMAU5GSPQ2HwdpCYC",
+	"M1RaENYde0eNjUJOfizXqIQbkPeuNpGI4ReGmMxJDYw+8Rs2HlCJ95kuAyTjWukYs1A6gp/NgoRkM7Gq",
+	"EbkpelG2YUaGKj4DrM5o96dI/7mEYB0MEPKm58T5H/QN0h+ymKHJOeQZTbiBCZ7jvs3TZsKlV7s7F9Hb",
+	"W8i9GMSmlSqFZCna6KkKYQiisoJOZ2Zbdy94uw7bKdQHBwJunbcsTfrcvynDCwVktcGkN6WdDzqi1/fE",
+	"41USsYLMTwtZYjFHSuTyixK3CVfjehJ9H0bOQrrz9SnBlfLj25cCfiUH8k/q9BggwFyg8bYT8C6s4jUu",
+	"FY/iGVvs342unECGBu9xCOEF/yIjTTw42TMdTOJZm2lErGOTaV8FrSlwDcrybxQB+IfIe60gKwc2mCpV",
+	"7f1D/0P/j4Bexf8IKkcl/ke8UhIsHuJ//qH/586dO+F/8GzhvQ48nEL8j7i/vy/+RxzFcDGOnCNGjo/v",
+	"CXqbhzJBa0F4Fc2YHP8rGU/eNIknittcqLqOwD0cA+ab9gODqWHppXb7x399KcJPEXYOLgcIxQrjixmi",
+	"9P4Bvz+NCd5oGEvmeNkYfeZb4CM18RwttnLkVXIfOs+PtvwyARmMMAR8lA4Dc8AuMiP1/c1Mc4pxP9TR",
+	"PT9cWddYerIxtQpAKbhk2GCo7oZ6YYXI/otqGp6cmvdBdMKN9v1p4yaInk393ef+iJDjuhK2eWfXQ6fp",
+	"u5UNJ9kzrPCcXyvpkAP49ubKnZtyAkNhIqAGH/Bg4FlsCxeR7x98x/omZI2FGSc4Tkuvf5+SIiU5L62K",
+	"9AV2rvjkEV9sfuZqgRATHt3PxC2CpazlInnVY+/wLzbckhYO7fwbyw/4FmCsE5hM2sZ6QCHdnnxLUUVz",
+	"0qtojLzVMLXTZVU7UWnfgXWyVhN27cdOyE0fvuYsXu0ashMnTnwf+kHCvVPWxVpD1AWaySbzyqJgnE7k",
+	"dFlfeAhGJK2wHNmKDloUHuO/6G4nw8ms7xJ5PcZYpXsG9zugc8jpxXIBI+fXfGuEMRkbOTZzBUChQtVW",
+	"JTkJ8Fz6zqQ21sXXOCX6As0gzKjJDmNbDTpjLmBfKL2nIj8OFyQLzVfzyk0YeyRdPPwB2gQMVBktkOrD",
+	"VKkyNrBcnDWyVBN/YaVtRHQg6cdJh66W0wua6kxJt2xUnC3oKD7PPm2LqA+KwajmfcjF97hDkJ7/Detd",
+	"Y6Ine6kaXxG9FL4oMp18oDa4F/eQz01VESMP8ZRFpjQJhcOb5DT/YFpgWqST8ZkIZcVkl8WtT+sk0Yho",
+	"M+kJTmwnEqNMdN/IAtGpKcpmQnc2tndwKP4nAafFII8Xszs/GK38V3yU5iqMyBkzwWxUasIzeTzzlY2V",
+	"6rp3ITyArxwepq8Aa2TXdVxA8IIQfzm8jzvpJ3xmCPQXfsd4LCwmQQHPoIhGUM9m6aO1sCxtOnpQOb3M",
+	"QBt0+L1n/x7DGYYFpA/TmWO5S1w21tLj3Egcg0YeRPHBy7tePArz+nlpmuWcnvYLN1dOltLJBNbHE6B0",
+	"vo4NRKDStzhDwmOCAE4OFGuxd9QH2p2EIYX5+PmPkzBVJ6agY6syXBvCLJ2HT7ByBpQKi6+ki9zaLBbM",
+	"5nx/jN6FL50v8RBxjka+r0jQW7tbavleVjVgjsUej0KENhz0asocI22YYoqCSMA2GGw1cf90BMpYhXTC",
+	"gvSaYIePtJA8ghBEVd1JQElaCgIFxmB0hQcMD0rFAewUbvsRBVbXckFIE3QJkzMx3pcIXpZebkmDEd+M",
+	"LhX+A28K+Dtl6zDgDpfGbv/p61dleAoajpg5JGvlw8S7Jw8fCepMOB0eao1Gmuy3XwAkbxx7yvdjnOIk",
+	"MbO3mTF9gcxjMGRbqV7QPN4GmoAvuXDsD0QWyWPHCWXQgy3qgK+eJxQCn38w7jkTSdL064RO4OtXSCs/",
+	"GHcUKAW+PqLNfeaJhYbyo/XDeh1oBj69VbJ8TWQDH4+BdP4WKAe+QtiRV5F4kj5S2LpSvfQ05D+8NGF1",
+	"XgIpvQ2UhLMianobiYnGE3YPPr5JiCoW6zWlOjHmJZNVstbPq9p/c2LMK6lXbyNt0XOBvmih/+pJjGYf",
+	"yIx3KiG1sHae3GiaZ5XujPkpUd2bSHTU1XGL7ui7t0R6oGK/zxcWjlawdWNXzsxdxUxVtGObKRV7nO5Q",
+	"9e80W3nekLkwBVkECXqtWsZoPCJZCk6XcpemuYCTitRrms0F3noK7zLCzeYqXRiOt3lF8JFkSZKMBkZe",
+	"fq+aXfLRh+BG4856zOheE1NfSbUjkXz282BprmVbuoiVe2C0mKLxPpM/EfqaTHvjwKigKneDVpur5uE2",
+	"AcnVF+8P4qlpfK3jbHRZiio3IEGf7VsM0ZvWbenHLIo7kwZWJTUZowsQP2IR5QmvKlQw5DsQq4mxnTd+",
+	"5jCF5Jtw87RggH1lHTxd2eOB47x29A628uU6zHqKmnp4CjI3USIq1f1gsxPhdtXmjOLGKZF86AkeHK/0",
+	"7MOillr2AC2jH8pu8/IhMlgjzpSzbWAMTFSmJ0ESZ/8EyqbVjNQbfhcOkF2oaTWr6Nh4ql0pEmYYVrpB",
+	"Sckum3ytIN+eHVwwkFT3M+V68A5aoYpqMZwqj51abI0joybHYaHTGeR2C0QFrip1zfjvq1bxy46qOssO",
+	"alsWbW82w1JXrs26lpoLd00o62fEZfRG45E9lw2OMMkJyhBHPrwAe9qe5fOnxiwXmfNx1qmV1gvoT5dF",
+	"drJnvu1+aA58hFLifofu2sKD+y01TKSkJ/Jl19X8lA/EOklzAa78b9vrGjDcMHaOCNbY1e7lDraVE2AX",
+	"tc/Z7fQ3JhYa3etV0y6KPKS29tZRduiHdi1sbFznpKoZTauXnii2sT8xjCEsMrcXvgiTNToQB5d6WVp2",
+	"A/iEOoR4t0UAYdtji5QCe6pcePNSwN7i58cefnwSPgPoMX0AIw12S3lnjOVysL/va10lg5GETZKUwoK3",
+	"MSSr9TJmm2CjeZ/5JCHkNfd7CPWih+JVBMF4BSapFnh+amMV5zLTt9kqg4MYPO7hK+Vp+Ipx+2FRM/NK",
+	"YEcD2Qu2ceDiVaEW7eBR+6pY14JjqFUOZJ/CYmwy1pByznt3Xi2odpn6wHGsSHcoIBBR22tHrnawMA8f",
+	"PNwag8iE3ktgIfI1UK6H4kD3nic6RHewQgoOXt8lMvbKWR/xiOZFTNoIPIloLfYojRR1xceVworh/BSU",
+	"nl58SnrqGf2TRskWOeEB5sQVOsP4JppaY3Qn7+L1J5CVGLYwc7uVm+cjD1P29vdfEhVxJLXGsEP+OF1a",
+	"Z+aquQPfh6X7e6yJMkp1sYVq0GOOPyAHDpC9j0bni7tWH9ylDI2P7z6+u2bwYnqnfdwltLtfOUlZ7LaF",
+	"bQ8dmftGWDbPkHyJ4daldar8pThbkgeOTPUIUapKtPEjjJmXc5K4nm77/YWMN1pgUjNB975bgZsXVaWQ",
+	"HMLDx77YF83hlpVLco218f4jn+11JRz7LZsF816XloOguz7XnXerg8tEa1yaqy7w5ml7WW+X6V/bqtFd",
+	"zi/WvrEdMiwuynWCdHsX/WaWeiMa2g0N9AgBSzKBw9eKo72BlL12/1vS7/5cWWea1fosqA7R8HVnu0Fm",
+	"4fOQl+sW74A2NOzIz2VzMXx4r2RzkRucVU21wyyP6fFcQ04tciXz0YQhTpW7VEoLd8moSkNS3nHhuOVx",
+	"2JAwZr8E2W1FRKj1XQ3l9wYUuhtgyyDgqW/sBpMF/jIZ4oKgMePh8o6Ii2zFM5ZrIVoAxMWCURIp3bZV",
+	"bIm16oimCvEMJRVJi1Vb0xCUgBfW9Rb5Pqk6EPSHW9MoOY+lt0yzjrK5yVFLU37i+6CPb2NP9MXT0B99",
+	"Pva98utJ3/TNDziCj+wc35bZQZuIOii70SmzSlaNQHtcrHhVOfSGWBLeKSwpA/qbxJmnCQ47VAbtKs8h",
+	"RTEk4cVoV9qEcVJTzeO++RCLqOH5QmtBzzuXpGm8eCoqbZ2SA/BW2xUWEwIfB+nC2zPD9ONe9B/XHsPk",
+	"LmeW9nKjxZwf8TJx9+QmjV3x0Ob3MOI+uFCwkHbVFrsuuV9dP9stS5qvmxh698yAtGsgqbpu+xVQ2daq",
+	"4tQMp7TUTmiMFZ2DORvFqD3xDAG818gRmFSe04iKqA80kLARbdYD86QOgZxCZzfAfHBtXs+ehG74ixPf",
+	"G39+lXbK3wUW5BtJhsBfBSb0Z5M/0+wa+6dZQrDDOEZ159KBwhpGMFygYEKK7rpPFrtc6TC8J2axyl3q",
+	"58a6zTdg5C8YrWmZo87hl8sgopdL2AYMxqxjRMJVhfSqB2YuwofDAAL3o4x2HBOCopcGw+MZto9ynOlX",
+	"Chgl8nzxNHudm0utmqFLMkWrTxmHlGvR9lT5hPWECD0qmIn9dtd4TxSgvBePgLNjt/wAVtzEiVIL3TPn",
+	"5AXsR+Uw+sA/q8rMo3Pznh61kRjZVcKRafioHXPwcUT0xjWtbIpk4I82zw0xUC6pPiGN1f85GAQFqPc4",
+	"tAafnlKL8OdRbDV8ZBQTp5p5noreypkT8DNetfsenNDPhuIQCYC5A3zffy0hQPMkvrZNIJlzJCoWFqc4",
+	"GCfoXFP8euWEPQdv74Dcb4yvILrleUcok7WBjT37yN8pzCrWkc3k2aY7Fxz/SrsGxn+6SmhkahaI+Xiq",
+	"zitGoqiVLFUTWEdYfutEWZWtONBhi79LtYCkJh4MLXtgGzm96AdSgoQZOb1Ix19tKla2g2nZ1Nl7pFay",
+	"0ZTiRMwMFxWnkyQpLdHFeZlUfoWYOsY85RFO5RISZtvXMO3HaDx6b8g5yP0NjsVcrF76JuDD34wLf7/0",
+	"TcEZWQzIR6xYRodwvwGkz/FGuHLYQ46q/6IW7rGcXtSmB4cXDgmEbDXp5Rs8WSl2gygV4A6fnKsV5z17",
+	"+qWfQ/bUnDLGQzD82iUOasbGIoIrwtCnACUPBEyIKdYF6rs8r9DrplbiFBNJtAnI50l8yECLQ2+y9lOl",
+	"q45kMldz06zygrXRk7KymUP0fNngfnclHaMFvODN2jDzfy6h1L64bC1Hb1JtlzASvcQPJkcaLyt9kYlP",
+	"wfhrM5tZlYsqSEI32swuXqzfWIGN4Jk9B6XLb1jrPJ4qBQsp7bJRQ8MPtuDGSZcMRelQbLSu9EWW2/WE",
+	"M0TeninN3RefIM8yLbXWa2a8BBH3vvEicrhCUB/BxbmUFbrKvV7VWmI5hZDsWpVnc6XdwPXztSHXB/p4",
+	"5ZT1UV5lzKyMfe4eLII+mIlrqgzz80DBrUjhcyUbd6qk6yIHd458eI7yWQYOxyrt+iaeBslcZ8ott8kW",
+	"xo22hP7Ik+Du3M2fJkPhS3/HxSjQ1OMo63r0bsN93cFZjO7J2LD3U8K9MLytWKenoxPgdAp2EEudBKIQ",
+	"Oa4XNAG9EUG3OvXHqAuCDxKv5xXatgiVMgZq+GS3U+PO0WRh/1MUII0QZr5PresBOslGHR9xzDGFGgU/",
+	"pc//SuH8I5zx737x3qqPEK6DekahfhaFL1cGaq2E65mLMm43qCTbNfYE4Qe9idRyoS3dkCEfldRYF3cE",
+	"fvF49Tfgz6cRKa2ajekI67cAFp6DRaWU6Qlk5VY6LRuTvQa2gLGG/OtW4UmzUBoy6Y7i70hXUgufaYD3",
+	"nK/GfxNS8pVBMXpC/mEOPdWW1VxWoABPvKUq775MLWkEiAlpgBE5xJ03Znl2LmRnlVjZhAFcAyZkIMIE",
+	"TrOP8GFM13ZM+oaugUcJ+UodxCvIghlNK0yyQGf6eoGuA67Bdc4+oVGpFrVZiX+aU3EA2bRGi2l1B6Bq",
+	"OhDImXLvPpIFYg1HIR4+XxNsLQbldJUnEcBM0RSMZRo8hQELHzO7Q6Z49mT6ef8yUIw/D76xnnr37QG+",
+	"QNCKWcUJ02g/B4ZmZnFcHFGiMV+c0j9BETUBXYQNlcOjpkOiwRUSBJi40e7Bk8V0Kd9qXLM+IntLuSB9",
+	"iOKqLildH+9BTvYFTc9uSvMfXRvnvGb633jM4JkbjomnJdHqkgIIOlygZ5mKqixIKikgJWeC67U3AESR",
+	"o95TtNmH+7nQ4RpbCYSopMWbI9RDvPeQYTl789HWLWVbgPlwdTOQfPD99Tkkb92VuSNjOnUTFzr5tdux",
+	"KemGwsTzDMiMF9rIAJlkvucFQcWbOYw56R78Ij9Cn6R+LnVZt9PQ88Y6NpptWve3hiSsWD9n09NH4OY5",
+	"gX5Qyr3I1ct6wywB0WOqGdvl8GGqgmDt8toZdS0E5s4e99IH5SNnSNVU5XTb1F9X5ZQa6IKl5rcr3msW",
+	"Udsw/4sheSJi2wA73vZ5nSjrdpSESTD7xooXbzyABJWWIVsdGVARk0cY9LSJpESfqKw4OPyW6iFkN3Jz",
+	"umydSO8ZztYSBCOuKaylXRuH0So6DwEqTBRe1KUIEW1YY/fYKO2k1EECcv9ue+3RGeGUdRG7LxTz0SZu",
+	"NoCx4g8EZYUGXbxsxwmmSmWZB0GDSbKMJ/mWqWERc7jdev2NjVpokvlqKMQ0RfLsqyczJK510KKk09ly",
+	"SWdgzTMnIBeO5yEqNrJ9Hhzo4ayY5Jl5gEkcdKEd4fodIUBPToX1ZpctzZzAXvH0PqYmml3fG4TOzEsR",
+	"8Jk3EEIfu4qoILFPv3a5/cPgvJ4y37uluAcHq5NcZYePfICFDdldaOBSjZs0srKqDB+n4N/pyXHO387R",
+	"08Wp+VxRpFFU6ycWvCdBIXuUHMf/Dsgi52AYfCO7nCTKvuleBUPT0jixPu5GMCuJ56YRp5WWDZyTplE1",
+	"WWgRCYgSOsjjj2JUbGAMX4iikZeT+GWRRlx1NQPt4Lz78nZXNYYkY5zAGK/TFisIE9SdVhP88X0uWPqF",
+	"Ft4mnXPQBvH8/uH3979/+O3h9w+21S3nguMTamtS6RK81Tl71IGYK6kT7xy/Kiorfjx5fue7YB4MwzjY",
+	"1jt5m62ahMvkqksIVDFZDCDL/pDnHevbfcwcjx/U5REIZvnSc1sh8GM62sH+4f3t+Wg7COC+tmDHKdgo",
+	"xcfvRbg6uQAqx/5DJ9cxGqb3eJSLKC1ptwn3y+jJGuKabNE04xZl1E3YwkX1F5WxJ4XsGA7XK6AzAomD",
+	"vyjYcIfU9uGLmBiiOkPqwu/7Yp9XzCaq2kUwYDZz5c7V0l6BPvO61u5RGbKuX88we207pb/brfkNpblB",
+	"YCsNlY6JOeNWMWjrXK4G+xr8IYx1TR5uSnwbPgWrpo3qye2h34QzhJNKZsQzpVWD12g1Y5oZJvDvkuez",
+	"qKZ2EygO6QUY6xY9+FyhlkOZ9wC/FCtcFIIPPYqL87EoQsh9gZqv97vNCUwv+lBpnwhEcIyQmwsH0I/m",
+	"fWUro+H9U2WrUrVr8LhLsxdBYPG2O1VYiYCV68uqLqeyKdMQIDhsNPHkDXqh+B3mwYfS2vwYDH1pFdkx",
+	"0Phy9OYFx7cwzC+uBduJQi4e+R1bkTFcBbw9NQqQ7JTdiQf4/v732xOeI73eO7wijQ40A64z4cdSd/wR",
+	"aSETh+U0PGbUyDpTKx2JNrkbuLawr8wx2G+AGHVkb5+appW5SYQm60u5skF/Bmprb4H3oLqA+Hyde/SG",
+	"bpJBtYlqr2bEp3EWwePqixaI3P0D9JtXcSPG15WZC0vt7UB2wrlKNr1aTLx9algo3WOpk1pkY/qc1CzD",
+	"zy/eHPlGBySjnkrt798tOcORsmKO6s43d6ihvYsM1aprvU1qmrrqvXrMQAuZA4vl+9el3rwR58cFnK2H",
+	"90WtnENwlrI6qxyoc7pUjZ1isCiio64W50qzaQ4aE4VDbHu0b2FUdtk2up0vT1EohIahr//v70d3/lve",
+	"+df+ne8nd979cjB+eP/j70ZZ/0iszb3pPqephkrefSWJ/O9bFpYXjlbR+2GHggMM8Lx2/areCfRwf40b",
+	"Rv9lhyMqCHPBaxXL2HX8b2nV+0Vjzho5x62rnMXo4r228IhYG9cNQrjS9n4291dvOvgP6vJVdCcO3XVW",
+	"venmW6xpHb32hIf76zo3VtislL17/xDDCQ1LpPzrdF7e7bs7pVUP7/ffIwUPs2C8fnr+WsgtPQm/0bb4",
+	"4qlwRthzcynYx5ZkaHaM+8W5c4uCLE9Sh+CARErzVzjf9a6VCXOhVjdJ2GFPr347trdnY87ymh3Pb/0v",
+	"kcoPN5pvdlC0Wra57YB4jZLz7ABj8N6VCSgYmna6Jntj1+LxtTtGSqYR34OUyNjVeonMXWBUQsc98/Gw",
+	"zrsZdo8irvwJKTg+Y5prgeqkyICXh7hMKf6yaNSs+kBpt5wFuZYEGUKtrcftimsqiq5FllO4e5hhgSox",
+	"NlS0WWIhnIHvFvWKvxh7kLQUQJ1KmHhAFSG9ksb5NjHk7BubTIIsSOuGoq+Ml47hGygdHKmy+FUyw/XF",
+	"SS6Qfc4sjVYMpE6S4C1WnJH+XAh3CdQBNE1Btq6aK7N0xZ7ASmgH8NPhOH3BIwZfNpVzioGE8ATpBIAa",
+	"BoJOIkp7CUUCmRwb5ZaNtmPEiV3rezT+otk9HEFw2MgqV/7vRH1w3viBz4ZiaE8SB9JT6SRpXtxSKq3+",
+	"+OOLpzHdILCwn7idii2qFHCMrzE7AYbW4hGc+6m0Pyv4Iy87Zar5cio+D9R3d4PnhkYUUUS7TJp+CetU",
+	"/EfRDkcPA/dmKs5ZJ2KycemK6eLu/767XNzFp4s9wdeGjeES6JbkDhHsAe1sKeJm30J7FuuMgIy0dESY",
+	"lmI5lycaKtAISKFAHOS8Zuu63pJuR/rWCRsIZw8l6z1xFFGNeblXnpcyqiSYA7Gn7Ni3oQLScc7XEwVY",
+	"CjS1yspFaxURZxX9iWsROPst5vBws77zSQSw9l70iC/HCX3tKJLFY7PNsWEmWITxWpLorUnbKCRPpPUA",
+	"7Kq81ji5PYwKhPmvEdk+X3Ux9yXJWRuLg/jznK3dho9qygvIqHrYujzhlVu4orpYSLTtA+hpVxnfdt8d",
+	"KuinnV5P2m8PITtHqGeC7oS3/fCgiaPB6KR6UqV9vaV112d1pnIQF0cMOLich2oOsfHqTKPhD65GWBQk",
+	"ilquoAxSzqSDpXRyUTOmXjoVKpNCL0dPXsJtdL0MmN7qFfmli6mc3fimFC9+YGys36Jjeh5svlyoJrtl",
+	"/KOf/rReWkdFJ3uGcr20F56FX4qx3/8+kjv22BzdBOCQ7zMAfwCyiycRlCWXW+mnHxAeXBTUGZIALsWY",
+	"dok4t8KfcuEM5kdDwamhqAj4PNsX+7K6sGsyYcOqgFMFxHzVTTatHFcdjdxwjfiov0apXVZtkU83pwqd",
+	"jYN1C/MOSVOVRhhIPEfBqwG2YJIyMJ3U7rJK3oDft3thv2i9EAm8hrvXh66SD4XX7mZ2Lp+eclz9K4Ba",
+	"8OZpgWhRQ9tu8GbcHCGJD6WFPCJAWqBaDPdW8n1P+W1sIntR5yAfEgyakE1n0tPQ08mykadVXblV6o2b",
+	"2ZWe+ipm7zHY2cxmFBZpmlU27pHseQOSmxksI5svWKuZ28R9W1hPbZwJSjWESZ8qWI3BtAJp/buk6Oks",
+	"SCSvTKamAXwv8PSdrryta4qB9DsSHnUxwWiC3o7w111b7r0OtXHZVJOUjCubQgxwEZgVG9wBuyjL61jN",
+	"GUAvFJPbw+IkOjMZAbmFbO4Q0gpJI0ncjbEedUX+rLDr0e+o5j9/mLAEnK071d183tFctOWTNz+KJVXH",
+	"QfPEPlDowWCgBWmNtvnbpwrpr76gpHVmEfalNbebw59HH1qP6KQ9u1o/2DDEiTMTGGI/Q6N6SIjtxPn7",
+	"HoPHzLoYT9Wsdf8vbAtNLf2VyXDslwvuFi9GIbl2ivJ6o4qHfGpDsaWTUvXs+olYrQaJvQ28/+25aVz+",
+	"+g9HNLkBuPYRlBsOc/SLhMxotqxrNEEqPW1Dbnu5gUt97kBbA9DbxmDHVKeNkhcYbVOUCisqlvB3ZU0t",
+	"Hf3tb0T4e1obS98y8+H4TeWw7nJAtqts0oaQVlhj0LRX+cLLlbNMZWzkCwJbSLHBChybaCvL4uASnWCY",
+	"x9rc36opY/4F+BKJQo6Al8ZrwCXD2EVcxQyzbJaqNfJzNP7RKdjDoKf/Eq1tSABd3xvHQRwsadMZHIvT",
+	"ZQA11CZGE/FCEVYG/t5cy8OxXOSX8Uf8PrV+DbnvegCwQg1QPNZ96s6P3sWfS0TpiSBC/o8egDxQ0aZw",
+	"IA8CtTEsVZHS9mNwKgZhZKfXesSA/HphmgmOLiMWttfsbz6kqb1mvVJHVKTXFpR9kRjohOdTAaZqwI2V",
+	"3vK5tzG0atAE6ekwmr7JXTulOSrRObFS/tM0LJ1vysfCY0xqVWBm/gCHau+gcGxLRU4uve30Ex/tQ8gP",
+	"488tH+TKPq80p7d1bLgACpS3h+DeU9Y85nBNIC+Xqlau+S7373+31er+81I1PdGj+JOgR7suQgwRLVUj",
+	"GlVWjccpQdf4JdfaiCLl/29qSvVf8nT6j+X+/uFDvBL/68PqX51o/MPD777bZkOfEVwSjbpvWTkFuTfr",
+	"upqJ1wulXzwVDMtLuqomBPlMulU++i9FiAzr4X0TuCNwRbhuide/qNW0NvJiGExF3xyPYfN3oRylp83K",
+	"A9s6HnhlaaB74jVFcIcd5NNDaYLJjMDpA2JQH2DHsqnz/fsV+oa77CnFsZYg09SjMU0ruxTvVdNUpepE",
+	"WcNm1lWMsQZTz8Rz1tFd5aZ3azlVl5U+C3/swUuP7o34aeaXI7SJj8ajC7XiVOg9TN+cSG30am6W1qNK",
+	"Pxr5pv7PwT4lfo/GIzs1OGZmU0kwNwxtPR4tDn0T04MhkrNR6fdVY/Rc+VgTgOyikBCQqmYzhYpDKB6x",
+	"zvVai5O/doq4JAXfPKkDGn4lI3elKTpAt8b1XjYVInIOvq3SLejng+Q2xzojNmou4FYNuaT5vOxKn6sm",
+	"j/zvZUVtvGsbbxbLRVOx45ikQciwxlwgPJp3wfvakBjGUDnxT1NpVV5LCrygXK7huFRMdzlnapgHVaJV",
+	"7lEQhrnWpndJj309iJlJdDoqzklmhyK6yi/PTa0CH01ke3qSoqe4ic0iSt9+txw1WwDx1SrWkw7SDK5J",
+	"i7ra5D+Ox28Tt/lRM7LnDRa2weH0Z3J9Y3kNjKZwAqQ8ioRxoUxm+4DRug9O8IrS6jaMGR7ruDPjTUtm",
+	"c14S4oj9G94CRTONKrvUaSl//HQFSxTDVGJp6VC/wlwOX4gnNLCetRjvKOKGK+rqyD1hEWMV1W6G5rTG",
+	"pPy1tfxvo1l79ZF8afwLgIHsQU1sV4xprQurXIG3PGYpyBqY6tm5T4lBGxIWIN1sBun6eq9afRNQji1e",
+	"67mjsWyAw8x8oM6iJqG14hk3Ppon5UIpdB7BAY99sBPG+lyolTcWoa2s423dnXOXzWrSLDP+TRS5CFQk",
+	"cGQ7bsEl2nDRoMyEM6F5XK926MxkL3sir7hWMezLsiUDxqJDaZsYDOulujHJIHxaOXvzzCh0yPiQsRsw",
+	"ioCFdELZkFXWSHx8US2SZU2BckhdTErLJtpipc9qxRZD6IMrLEP9EW7IzNi6DoRyrTmgn2Yzvg+Fp+KR",
+	"pCoVnBAG4wDqgSbIpSqSWskA6NuyEdtvyNnpD3CpZpVWwRd768c4DwvC1BZzR6kmUSeEK+H2Wf8GyFYC",
+	"q+VfJyaC7/PBaAsdTVBdevLwVxFnx9mVdvJD9N+nshFyFnEk5tJexMMSi7sGkX0uP6TDaW3FjngP49FS",
+	"Z1HJ/6JWfEhmxoPQZ8ZL8bmfgGg+Dkiw7VyLGWyjmPqpys0orDq4WVt4rGwuSg4kBmmm7ZLTDy+M+DXd",
+	"HWWzAnWkYzxvFEo0HSDb3WPkriFubqyImJNA3kAeu7seBtE0ywXeoptPTKkeWbSd2yXGCu3t6LNd+vq5",
+	"nesARAE9TfeZ0F9gWgTf5nUbtHlgNSInDgbZ1McjaqeN5Zb8zFGS6z/k8dRTRZ+uVwZXjyNmnHWi1R5/",
+	"WvWvzHK/Ybwb+LXlKV8f3LZo4VBqzi7kVN2xaiEJlYGhEcbCNUtNUS7g990/vL/WXddxlnqi3/z4+OWL",
+	"4z9vt5MxZPHSo1a5Ea8sv9lP0Ne2X1MzG8up9oVz0E6CYXrhwOzYc78hv0FcWqpoADxGNuXACI+da7e+",
+	"kdadNOhlu/bicDvXUHyYWo+xwSx0aaUr1xs96NQHR8L//z1+/YOgZlhEfdMYZ06XM+FfA56jkHE/7qYl",
+	"RSpVTvYUgXl2ItlKzj5VDOVyBqOAUdl6MbvzCjIUiusIKv+0Rk/mcrHIBkeFSWFZLeCpZRyTdVKXsilp",
+	"MbiNjVUpEV+s58JEfzmnxREzDZ3z2wLf3s1d3ov33AwK64XXiSXhVu/W97AQVghefd1UZ5VOudZmHpEQ",
+	"sQeGfS/rqpQ9ygsbQPwDNLelvfrU0qrJ7a5eVhcKFInKQt5PYhvgaAeQZgFLx95CSE0ecQCbGqdnu0P1",
+	"SZhum05j2G66ulv5CgDPX/8eSBq8KYZ3vFDTT830BKmfc4oAORCvHotTNTMNOpBM2eYYcf83s6WnyIps",
+	"7H4zTxozKK2LtmVv4CJw9evp3XlvXgCBOaveK40585hvp35eyjpW1GW9DmLy99r4HL9PEBzeJX/vPbrz",
+	"7pf98cHhtx//8P/73SbRZ0cmkodBSchjC2THGs2u95E3Tkh9tsTsQSCyyI58AC3QArlQcbMHgtdQr0AG",
+	"ozF/eBNagMGlCsy6WAVfp8VoEdBKz6pmzu5LbyCn2msAIwJbnMREoYWTqze1vDk+TmgnjvsGLWhPwLqX",
+	"O8JO5mF3VjxWMAoSkiHhqqvSm/ZDvcC93cqULN3UzLeTWRz2a36DEHX/2QO2xNm9rqlU+QiKHoBPaIw2",
+	"K4y7KIKWAKgUSDEUV2Aa8ePbl3tDpXs/hDiTsV/GLB9dn0euTPo/UYPnEqps4cwaN+EmZE95sdShxGD7",
+	"zRBeSzmye6IASxxXTV35mmpYEkkUlZ4akPdt9d43Q6/FZjBp/TJRBv2iikvTXISFDX6OpPRlu5wqUdBo",
+	"PKK54Z/JLEbjEQ0Uo97jsAae3GSt3/iOku/exj6Tb39sdZ/88NyPJPnuRWtQYXtfovl+F8iZmt/IZtf3",
+	"GMWhF+L5vUbxfnv4tS6qOsxvXUK/EZPq1RWRziHlkfafRNqqI3TVl/loONtflTDxA2LoiU6jiX1Ey278",
+	"+eaMZ9TCEF8oLYVH3Iq+vIRA2TZ7imhae9PaLMu9UKQAo0/so7t3icb2+L29qZmPxu13ZqbBUq6jRyN0",
+	"7939Dxz3OlzHRHlQ3Svavim2iOoumpkosD0sGVbQg6dqEi4DThwHuYqCi0+VD20fs+kc8syFwquOHN4o",
+	"IlJ+mzbY1SpjFD+8llH81+Bn/Op9ep+ZpX1GJ9BN+3hwqyayzoiYxw51OQyQCEE16GHk8AmjVaBd7yPN",
+	"xd1cIZB9m+eJUF7Ytl01fn/tF+JuYvadT/mlXKz8XQ0wrBPTZEEJ3xiLxOZpBZ5V2nFoscC3uj6J1E1C",
+	"p289JiCx4w8IdkvEm8oyu6Ijd6qm0luefFhbQwXmA0gPCqA3EOO2jrCOyWi4fIsz+/NuhRkXjTmtmWgy",
+	"Wgv5WZOJo74HgjVaIEJwoxaJpIyFHE4ZSHG4sOGUdfD6BmQseGTiQ+rscrEwjUuHd42FzZvZfCYD0W2y",
+	"XBskFyD967tMYlvXMZRhKyfKurfKcpL69UdF+npmB83FtsS9qLOTtoWBeiEObUBRGHMxGm+aMOGg9M02",
+	"1F/dNEnQrZYNQ++56fmmRG7ZAjaB2UhNc2nhLKEncMDsfH9bp5ahL1ZONwFT0KuJAajABSl6OOJupNFa",
+	"+WEkGzTqDfPNKUJf0rb8damsNzO3RxkQ9DLiWkDd8y52/2y+erxpI9nuD8bJiaXYh4wC3tJwqfl3sqNJ",
+	"62rzgNiGcD33+hpCmK86w/CL+FgbI+jhd/fvPbj/YGvpm4hEFTNpHj54cO/B1syf/tpkHjJ8fQu5AMPS",
+	"evGg6jzhNZ4QHbPdwNcPhPVXLOx+TcaOAm+ZgI72Ouqv7Tt/S2JCVVfhoFxj4Elrq2tclK1m+q+NHkN0",
+	"BGgkfpaGMlWOgnRU2VOqMs3izTiFkhwB6Es6B2r/wHTfndI1WwPZtkg7Vor8s7EOrQAgsbUzvcrT1ETz",
+	"6MH9e4ftlLd7DIM1GEJuvR5AOodW8mLGTx4fSOFEsqndrI8hr2zl7udwBHL1yfJoRvHGTqGMYPEJ+IBL",
+	"xp63cWESdgdP5UrsQzla+ClNCTCXuuO12XTc/sy+jrWoAK6PtyEtBcxefilS3ASaY5ECD0U1OpKJXDqz",
+	"lUvGMn28tn4t+kghc9jzWLk73tgJqO36enjAn3DBtaJpwrGG6y7b9vUBV9cKw9JoGSg4v1hpJniWtOA2",
+	"Jyxof6XjiffIz1A451zJEoN5fewLJR9TuUOqSGAZQLSyoqwgF7IUco64lhyH3TlDciGnPdnP0qHFq9Wu",
+	"v5z30S5AWenkSZ9F+13IkpPk5B8Y33jWmOUiFz0imzNlHSGe7nDUYNh/gjZzJ45ndbO95TrKY2StrS7V",
+	"ZjJnKIBfJeou7CR3GdYzzjVPmARD+VTBkcpFN8cf+tgsP+LJ0u5tH61vddOQkmoPO0BB+LMBDmPCg9sF",
+	"DOL63OtKyN05ZLkub+OTF8NdKx9Mgig1lE0NZtbqX6pozfgWOeGu4Ky9Ok0KGtdl8OOhMcTDoHEju8ah",
+	"0BQwoncANd6AxN1qLxufyFVoM1ffsrEmBJbDc5Th7qUrrh1QS+t6Ut+vWo2sX/Q3dR+AmdRJ8XVhmlA3",
+	"hAoGwk1WvK/UJWQEN0qWlmxZDgtncRU68gTRVcgbZ/HFpLYdKon+s0XfXgEbJJ3hynelEafGnftyZNZw",
+	"f77Fsbiophd2DKWoMKRcTvn6RUQk7jEtGod9zqUGkmgXnTMcSSG1CIWXKeOualrV6Kg37AV7x05CLb/K",
+	"ppVW8KYPUxwz6q/3CY7ZQyjxuw6uMP5m8QAznhCOHe7oilIS8GDwuuGGhUWL+5FGetCejcaJiWY84oGT",
+	"hOHXaTQe+Y2AEwZtD4z3ALL6m+8HPrxJ+oLPj0N/+GurT/jmdewXPh5R30ywfSmuw+vEds5HfzHVjn/n",
+	"7ZJ6WHfs7AJ8DK0cTT3mcZd/TM0STvKgVp74Z+G9RsHFMtl4vwLp4uXKT3ewqPBndFETeoQXDYPHT2qh",
+	"ZFNXqglwcAh9gBaUHVCblCwnVBEt4jWuXw3JYzbvN9tYLRB+r2TNYWnb1vIpP/oRjgq4YnrCatAeYvvi",
+	"Hp2yjgK47FhodRmFUQFBxFYYrnU5H15VdVmrZ9Bijlo+e7ZBbzg+e4v6LUdIbCGSDdxqjDtXWU4/zduM",
+	"mixc3isyU4tKL5bOioVqGPRsoLXoKqH99M6gGrBwksB57kIuxPO3r1+JaS2Xu7oKwcuZe47+soCI/892",
+	"+cmEepealxYe6xTMTx7rzwZA8baWU+V1H0OBIswEUyRj6RRiu1BpWrGqVF1GXJSFbOJixIfxfbjACCAf",
+	"yOKT5RWQ/9jzjMgH2nwmt4jjcAkkqQeePBKeztSbFcXirdAjkCUnBs811QwBVE/MtoHltQz8xbVawPfT",
+	"KGThUMSFLuEi7EHVMHYXV7FS80Xti+l24sBMmbEyPCerQaUvcB9XC8W15h4JGVpjioDUEbFo1FSVmGVp",
+	"3vuI1UpffGNFAV0UPbjfjZq6SVnZBRzyTILoMslcb5Y61HRXoTSEF6jyyUwblbkkhggbpTJREIa+t10v",
+	"u2Kk0Ku/npyIB0nZr0eieGK0U9rdgbB7iJ9Oiv/cgeI/8B3rJXeeYRGwOy98EbCxKNjvdOc58sI7L3RZ",
+	"TUnGxvJhb7k22B0sa5ZuRCTRbK2oYh9aP4D/HBaCUWUCf9gTmSX8qzmOXrdFT8mD1NPW6g8OMPSGfjf4",
+	"Q9qJt0MPGAC/l+0TaHEzihs8kX21T42NuRudaWijFWsiyB4CddlUWscRjUeBkkfjUW3OMDhDD42+jpzl",
+	"mFqLX7xN2o3fvjRnrc8/YF/sEJxsqPw/OkqXngEpAhil1IJoaYDHry8ptyX1rpt68JeSk2EjCJIHqfNV",
+	"gdakYLJMU7MoAGu+0LjCeVJzjASUBCQyqwxMYkTCAOOpfyk4yzI8zlzy5XqpGkUlCMpxi8WZBqIxz4ZX",
+	"AeiI1znWJ0tfuTje7Lh8lE1weS14gr6ojRckw7VKTUUJgd4aOMfeaAnuI6kKVubEskGZ/dZu6wFlH1WG",
+	"4z2g2UbN8tbnVy1cf6QGn7SRxuI1ROLaiMaYuUedrJqdxmAuh4Ft98SMjGNeSUgfwTbj9HLEP+6eoj5O",
+	"8DSqd+vEi9iqaXmYZ6/++v+YJ4UEtTZpVbEIIeTxdG6OB634izTu4l5u8aLedi1MjOB/X/sF785BGktY",
+	"tGE+celi9B917zvr2wgfNrY2U4/osWmIuEhPDOGfTU29nOt+1l5p4L2NnCJPQmn3YK+vcMVGkOS47UEJ",
+	"hcGh4WPKvW1qfx49HJuXc8ohBvx83xreRJIxtHOdSJBILL2yK8Gldq99kIoJ1ZMkOvHCWa+SlGqhdOmF",
+	"8rjsXhNEvXhd4EzukdEjTBndeyvT2sCJMp7XmKIhgYMR1sGKKouW1zsgh6Vyl1xUDPy4g5D1vDHzozcv",
+	"RuPw6Tk2wGNNKg7nZIa84EliIT2RwPKh0lWe5sVYl3VBhJoH1BhnllilB0Rg8Qi56T7S8dnoSbZSsI3+",
+	"/ReWrkfladIdlYv5xYvPo3Pj7v7uFwKtqcqP8ckoAX98F2r9w9ahmYKtIqPjZy+fPTkR/v2x9xHsgTYq",
+	"jo5RK6U7/h8jq7Q1jb37H/8YiZ/+/Ozts/bTAEV9T4nD/YxWd6MW36w1dBP+VEssa6F9nqqV0WUiNoEg",
+	"TiE5kMC0YCyqfZ8rRR5+qszL/v4xpTmjn2VplQD5yFgn7v2vVlmoPRHS4SWakMGqQLiP4ABCGTEHVLbR",
+	"u7hZIsU4PRvVxl4JkWzZnmA8vSPmHWZYtdePq9xXoAXDsIurTA3qaahL+g2Tpc6UQ3cvoR5LUSRzo10u",
+	"oGtISNmPGdvenELlAKH8RrFmbGL7DXqqLiurBCq0PfWrbts+vtlc0vQBSvdElS4QBerwO785Y1FWZ5WL",
+	"GJfJ1V9M7uw9ourm4JE8VWhaZ9e6B2BgcNcbw2HYwfbaNU+D/StY2ESlrWocRmbTuyEEDIFJCOzCm5l2",
+	"p0f2lUaaRHLcQChZu3DH2lfVtcUkpDALaUmoLo2yjygRhpuhYYA+YuYqpWLM+6TZab6WUx2WYcP8fnO2",
+	"3NpjPsCC8n2dUHYqF/maDd0ouZ/rbagXXoiCf0+ytT0L5D8FUpeLtlf0nLGYl9zVvrh+8bMBsIPC307w",
+	"tw+xZitcqH7/e8l08QdO4jdWsWGCxKUoYIkCvynE9NwYq2wMGYss8RtLryWB5jIOzK27K3hdMWUF3YTi",
+	"tNKyWYWV9zAosDfn6oMs1bSayxonzM9MztWHohXI+EvUWfwijB6NFsv54iAJ7Xg0+uUfIyCyf4weicOD",
+	"vQcfOcwDo19ZUPCX98HoY+fyH3jlr9/qV2OGV9DC8lxkCKEmVBnTfJLlJYX977/g8o0e4eK9W5volpDu",
+	"rqklwLJvMNayoaDdYIAjgQxgYFU+/8Q0mY7sTh7RuJo3gmTVYls7IZKtxRJc9utWJ00l686WDZKQ341H",
+	"IUr+wU3R+w1LsVc6PYm8y+k0h2mCz8H+5nrsH5N1Sdo4aLextYlK5/Li3y61jQbP4FOamqZMI3QYBaiy",
+	"AotKUDGXYbadPnECy/73FWkpSWSVTixUU5lyDNFWhHyC0pBWqiQNcaqKoWPZhfkAEUM+deaAwcXD9NgB",
+	"PoAbhUIdNV7z4r74S/UYLhY+r8LKFUJSwwnCx1mey9jYvzDz2Xjkp7nTWfL2gMxh8vz0htnhFXlaag+k",
+	"VQtm3NB6sgYbCWdrLm4HAb8uYwjNLvdDpNJs2bCrewXWQVhZ6XYeFm+gcT3EAufcaA6GDzxnnd804Edb",
+	"IoAfMhwG36ucwCR0lYzEX7SBaSjmGTvkfW7KOD5WTTaNjcpk7VaNpq+6yWvtXYgY0+PUAiViDeCil96Y",
+	"SzkT2mD2fYtO1kN/4E1KtSdT5nqdyE1ngY8BzzAMu2d13qvmCSzLDHztKrdQdTZFNJbzn8bXyWJpIqKC",
+	"jypXSUWX9HnnsdfMKYeVwjOFnM7VXmnmstK26KmtpM9Us2iqHPb08Z+P7hw+eAjKT3aUbYUg235l7VLl",
+	"ubKHUW9JSQhr9MjaWqgPDhSmPM6DnPcFYz394ZiRaOFSevEmqZIQyz6kc/B6+MzsiOoHYd2TRml1KesN",
+	"gZi+xoRGKM4GI6namxfqKfkV8btNNgCx1LWytrObodQVo3+HdweLJJtqXU+wmNDwuxdeIe40/B2r6tnE",
+	"Vme6L/4yQRqM9PHkh//KIl4Nyv0MJBcbDyTqqao1mXQx2iNuH501B8IG3nDt1IS1Fq/hBzpWbrm4Sjmm",
+	"VqIj2jXaiYyINJaPCEbRfbKQ1gKY8BbI+2VVuztVK0OB0MK8RYbbE769vNVL6RJjEoav8jN+Y+vixmJ+",
+	"a1NL+82uPkchbQi0+eULxB3vjQTeAN3HhSYTF8bwElyUeJ4Pix6GBQ6+fuVZpY/s2iEQlzHrtp7MSl94",
+	"SL/rooivDWqHSF2XRJG2Y3JNk0T3gPpF4UVR50XEUJB4YYvQM/Hpwb7TCNyw9Em4rUf27kdXhI14DjPO",
+	"QmZL1ks2h2Zmfief8S87UE5fqcY4/ezNh9lU+d+8TX4TbwY3ydRoEAXbhBEs1b/7Bdr5WOS5pevFe4Zf",
+	"vCjo/Q/W45W1ve6NwnKjUzW0QGN2/8NjYVWSJejb+psIsDgmh/WVL9aUFVwPUfOiW44JYwL2fjh69Wyv",
+	"6It3GPvMvAJ6YKdD0nY+7hdHve7bZyd8eZoeyEe/sHXyxQ/Hz96eiBc/nLwW3k8vfk/JdmM0Uv5B/O3o",
+	"5Y/PjsXvE4//WDAR/mHEpYJHC2PdWaMA1jSWzz38lurnImbG3cqkN7J/4ec6Y+Tfcpjznskjm2RI3Zw3",
+	"8YoXSM9lkEd7D51s8Xp5yoZ/N4Gm9RvUzEXy9QYMs76D4fHkuyqyqsvdDijx+F1qh7jK1QOW1F9J+PTY",
+	"D23TfOxNMBxfEeSqTMepRQ6uBk5izvZkl2dnhJo8qz5k9Xc6re1iVvHXJDAuE4F0LhcLpa1AcaOyaNFB",
+	"PnR5vroyYH3HPat0aQsxVzJNSOJhCevMot39GhC6xS9Ki7k+dulVvkwsGMua/aKmoPoZLrj4SzWt+uCQ",
+	"rON186NBdN2YqzvxMk6jUHYdsQMlLWzCeRPjUWOWDr9B7I9RAEMLjTC8DxXLX9IlW1fv23Xz+xwEONIU",
+	"an9TeGMbYeta4bBcs2jbsaF6IiUnvdwMOMTOqA+d8mY+kuohuT6GgDzsjM8Qs2aG4tF9fuyGQLE9IA6E",
+	"X9ERPnBUo0f37wGs9/54VFb2YsJffvfwPn3J4QxIsN4TCl2gO2FiZjOrHPoEz+TC4orWMvkB20FP4gTp",
+	"dnRvvxyFz5PgeTx88D2Bi8MvtMqjgz89HsUv/MgO9r+99+39g+8O74cDY0M/LE95GwllD48ejQ73Dx/e",
+	"OTi8c/jwZP/bRw++f/Tg+//2DplHoygS7ZNEBKeyLjuvPjjZ/+7R/v6j/f3/xhWXhJ9zGLVRDnm1BF48",
+	"Ir9DNqeN57KJkHDH7bjtC4ytDE1QSfY03xtpGPCc7xlBwqhMY/TTRPilF5RceqqEFDN1yTnCFuIkO8B1",
+	"VShwxRU8kAo9uFmMsYG+vrHicF/UDD5E0D3A+L2C9XurlCjOlJssYcuLP7Qrc1RWlFA+xDSQvUiJUnUZ",
+	"c+wHLtfNWIA6WG88bUr3EbF00HUsReFY9gaMbOt5uKrdPurdDvc7nXlnysAVJ7axjvd3KczMKZ22DMo3",
+	"wkTNK2sTdx5SQqOw0nP40vv0pKCTKs5lmXr35uO+FLeBA2+xuRtelMAu80jsbda53jdJbSE2eXif/nrL",
+	"dpoy4ZvqM8EUGvB4v3mU+fyaIJ47h9m9GOTQ2ZDTik1/YyPvzMo+/lK5pXFuxYvglq+CGOGvu/XKwota",
+	"rlp4yRhU3qoVMShXD9rp91lgOrevGg2cAEaUTOoKTDeV64I9uT/VyW+KXyZxlDQ7LDtGcMpyR61KmgFX",
+	"s2dlPoI3hi2oOdcFz+TY7JTPTPJgTLaJn59TW/TFjz6oDxNwrMtaRwvQBhexwBctFMZWM4SUJzcSiPZE",
+	"wVV8ikdtysOnfY0trMPL2cVipRzWBJPvZVVzTbDKJcct7QQt7WNhDT7CmeGyUV4YSRcwymjjEc8jVhlC",
+	"3TV0udPSvk3apW+OQ+v0+U3ow6910tNGr8SbxpzCYyEK05uJIx0lpRUIJTvBFDFNYFtdrwS7NEDmukb8",
+	"Jpt4vIgSr7Pkklm/x9YumRQGBCkvuS/GI/9MSzhp38qRa7GY0a8Z3YhdG1u6lpEpARnMWZWKlhGgiOIo",
+	"TRiPD3xcg77oRJDLHpVo7/DBf3sQ1xhTHnS8b9P4crX6v/v//dPB5Yt/mtWr4/sHs7/+138lMeZeiWZk",
+	"dxIsDu5lgs/vYpz1x/Gnw7j8jPaP4QJ+n2T5Gr+HIw+80XKaClyI0B5nuNnBefefG4GTC/PkR1D4n5nU",
+	"OVHNoAuu0kslMICErJAenUY8+0BlXRjMBjWGyl1nLz4PTugXaYcKrPVGDFLrC7We9dXlZeB/k1NXr0I5",
+	"WcRvCIlNe+LE+E+s6C2kxUfnqKc38jIBYClyuOqIEjTJ+4iGk800ogtNSulkLlZ2MHD38G59uW6FAEaT",
+	"igGMsr3z5dvJ1i+kK7IcJBDv/cPv73//8NvD77eWzvCJTNTWpPKYSevDOeiKxUme1I8nz+98h0W3WwAS",
+	"Bxt7H75kDSM3TXpOwfCWtsL7vNCMIWIwMEXWFLoI2gTgnIJlrVELJYeHakMhET5Bq+sEjmw+oxkvXN50",
+	"85zNcjgtQJaasmJgws2FHxuqODgj7r2A61w6z+LbRh8IlolaEKbwrWLxnfU45Q0B41dZm/GVBMGbxTdu",
+	"xa3y+cjDDnD8bJ/80Ls9Bb3Rd9WOKZ293fUgvR6V2d7xwKzPq7NzZZ0XY5EBkFNuLKRYLBsglEaUcg5U",
+	"ghc6N0up+IOHYpdztdvKkHizaJS3LYRlqmyatZCkBxDh4siqWSrDsN3b6Ej23nZxEt6jQt/nie5LwFlo",
+	"4iSQ2JjbO5V1rZpewyi1G8DD4iHkMnzhrPkXKGlVXfqAPmp/4PLS+Nmj3WF6jtG+7LqNy4Pnw5xaUx6n",
+	"c6YRSwEoy8vFnnjGELqeqcAS4KqBBdLoM9VQ+fntIVK+4lAc/hrR9gswbwzH929XXmiLZePSallwMQ9X",
+	"XOT7s3w+xlr+BV7nA3niXH4Y2Oq80oOezOU+0YioDeqT5rNhbeHcb6073tGRfVVjaozZBFWuTaszpF5Q",
+	"jq4HGIl1Px3/uG71pHa5YG5ygi4ZB8RcBurMi1IbpKaPm9ek7GYsE7WOHn3//fdrMwg/bqrr13adXKX6",
+	"hu+mfztjolMrl53OwAQry36HHmAfTv73rKEiOGDxMEB2dqD2g++YmA8P9x4wtR4eYOIvZaf2NQWX/0KV",
+	"tBcxpYwpjDNJWy8HR/DaerdmlAW4xjJUDESQ5QEbjipUHCbHcEZTMo33GtNtwMgPqJMzxh3Xct8Tr4Fw",
+	"C1rqwtfYsZyNFzO4MzivIdh/fWp+NmmJSGpr7FF0dstCTJlsLkSd3HmZ+2YmirCRePFa5UjMoQTjWYrs",
+	"g2l6mFuflhUiSzw4vN9Iiy4SiSAcrqoLuB/PlPM2VLdDunI+T3rtcsB1usIVEUg5C+6dTDLdI208MhLL",
+	"5hiVN5Am+8gR9wB/K3gtmfhoH6zyxextpc/qGO8QS4utS/ibaAVBd5nJZGhlQ6roiScLTguFMaT0sUj2",
+	"hXI/gaJA1uK6EDksmO3Z5yqTfD54n9k7kHf1WeNpHE5z2PApopWRb0WwEfTGCqQQYfuZj1t8MHCNSJ/p",
+	"hmy4M9YjpvvikXIRRq04olZo0Brb7o2nWMehdyY4sk7OSWWHNaXji9d/8bvC5xaigar1k1Naane32KHe",
+	"Ot5l/mMuFTtEC6xnfjdt4Z7v6aBQitJ7K0MGw8HhOWJAF/f2AV8H/tovOmhnXUDob8t8FmwaVLC+rp7/",
+	"ZgYo5Kl5r1hJqv6VYgE92N9/9bjYw1F1og7WxnXwp8f5gW1Cz3p4vwueNRbFhCP971wNLysJar/z7peD",
+	"8cP7H3+X97Nfzw0u3HljlmdAaNTU3aLtm19fIwQDH5DN7o/ItiB4HEeu9MtxMo5cZuSmgOhQ6raviImu",
+	"+lg7NQxTNbNZXWk1Do4yrBOFAcK4llF3nMsLT3zJoHHnKUkSw31tEoKETcLjdkE1kC9jnjL23yi3bLQd",
+	"J5yBE+nY7kDjID05f6vQDuRnSb+xTdz3SUYLl8bxIVzauQSVOp2aWDSqL1Rdm0ltpq3yvcmgemPLdy+M",
+	"5tcuP8O0dJQoleaQlmQS7PMXHINtA2gSXkoelBESfSpHNoYBZB/pchyRC2rKSyVfR6TN7E2Wnr5r+5iT",
+	"xjZZFjPY+jdVf/kE769MGAjFZZKhSQaB6fLc1CFXf08UbOuLwG/8hddW2LprNJwOrX1oQkdpR6MRyj+s",
+	"pFHg5ugfowfl/YP7+4fydHr/9FB++/D0+28Pvi+/P/jHaDQecV8hAndS6STUmb4yS5d8F2szw90LwEoM",
+	"AkpV1Pn4x3aS72JDsMT/ZO61731j8OHgQfLRx9ZBYfGHIbXA8lPWmQa8OiEK+v53D759iOn2KXnd29/n",
+	"a7c18gcxtjo067+ghkHBjfHW7c4OD+5/e/+7ew/vf8c/t/uEhkgYHj36e0SWlVMUXX3eBcNUjfZH45Gd",
+	"GqSqmOG99DEPv+p9gTthMlvW9ejR6F9Gq9GY/nmUg9ILJL5uTbVBBCCRCXHg6Q6yISIKYwI4ox9d4DZA",
+	"u6xz8VtKff/YOnMb1TdkKz96l8kaBQ+JOO0Jag0bdo02/CHpi41tU8FNhuR2r48rTcEfzzw8tok1ydtm",
+	"gRBNBxqDZ/AEqktOzECGQHm0BmlpJJSvQn7ATLhGzmYdnX47HExvebQ2Z8k8wXxmCOUd46MfE060A7Um",
+	"53rIexDH9Bye/ujP/8Yofr/IF0ot8It/BRcSLnICUDMo97J7tjrHJEd33cVun4rcGRh7Bkd7kK7ROPI2",
+	"v9yRTURiZabUL4PcRNAetXSNoL2UejYCrgDnlJa8UsA+Q97BmB1xVQt2hdJbTEaGSqJXWR7lXwYGqP4V",
+	"B/JGNT/Q2+HzE99MnBbbX7qBiDgXoMAu+wl6UDKTjui2STbpiCJtQaIrNKzdmFvvjCdeUPdHqhVMEqSc",
+	"b7cpKptvlWP+BdYnqAa4Lqx/3kTv8T7Kh4BVziOQjGNFXBhDqWq5aiXPBMPKIRtL5vLDS3RSjB49vN9n",
+	"1Nl8LbWUnlT9JKPEVaeet9rcg3Ny75B8blNpVRb7vLhTjKkUFSoV3k+HT17NpCPv/Ovd38moc+fdL4fj",
+	"ewd5m87aPdVTjCgW3GRvd13jPjK5jIW3xHL1YnCHLxvrMgayMXgzB23mVa7IG7/uTvylhsIH0siUyxT4",
+	"2+0bS0/4iE+2lyCbjOB92mjVmfXhgwe5e3GTCYuGnTNhpfd+LrSLZaQxh2DGamjxuOH1uA7sigq3V52X",
+	"DiWnRqHl2GdRoEA2kwTaqIVsZT7uCejea9djhgOoauWfo7TIUHP4kjHMyUdAvXPdChy3x+RN/FItgKlM",
+	"PuskV0Xm8cqxVl/XZL1cQOFqx6C/CX0PFIoTbXB4X85coafOXTLgjaCD9p5xINJkJEkBMn4Xc15B+sbw",
+	"zeFF2lKNt7/3qy15W3Xubf1Kixw18PUYCz4eDLpFQse5tF7hHdyDV+vXe+iUih8TjftgWKOnSsgaDsrZ",
+	"OdWCp7NEZUamZrHacQx9CuIJV/NF8L+WIF14ntgZKpaDHdh7KqsMeXyzMosQJL7eprmUTSmKRCYpELhq",
+	"rqRdNqrs5IjLM7Mn1padWsPlHjqjrvixa7xKW/9JdJ+u3hOop7sua5vaPoSdUzOOLDJlYZFlJCehX80I",
+	"N2mvpiEF3Msk+iFLoYomHU8bh9bBKbIY72e04roWooBrthinEjx9gPDkYo4tT4IEUHhhE95iYJZW9VXW",
+	"AmEoExpFqFw4UF/xkz6y/01t+S+eNmbx2jfpv3zLTcOagdv2T43UG+uF+YHGKq5MAqc9A4wF1aIUhXgF",
+	"14kb9wg4ay33ZaaesGyE1x3Cd46FJNyEcRCcCHGrrqMImQDnfmPb/qejJy8Z4AxcvgAXvCen9USbeTDu",
+	"+bWCtkd+1uORrOsJ99ACEcQXhy9iT9BEkvWFuU3n1YIvRzs8XsIXickvJPzqDV9R7BxTFSzq1hvJcM4x",
+	"2ViHgtbp73AiVD27seCKUDuuhdSYZxSB6K/tbIpN3VAQOy8aQ46giLtoFxTf+dzcoF8LZvtSvVf1+rqF",
+	"m3BAkGyp1EI1m21BNXSDtDY9r+qyUT1p6bUfzvoi64A+UFlqLx+AkWRvdEyM1lVzjLZupFOp8ikpk/RU",
+	"gae03f6A+feLW+kKUEgNyVFd2Sa/FvG2hXFtjmftyhcbZtQrW5xmw4FiL23EA2dCWhq2Ty7iLal2GS8+",
+	"XN60NkuMRaEKX7FYwobN7lA8PpYk6jFdJhu0+RTcDPvApnbwVA+3uybhfmsD/ZKCVHcF+OoHtcYpn2AM",
+	"5fqUMa6hLzxGanvJ5DxoSkcYanGEb+XLbS6ULu0kl7j7JubKcHgsBxox+gKZJqiSwGVE80MDmyh4GhxG",
+	"oPRawb0USK7J7fFzDtOb+XQeDNGnsGjSJLXgXlpnmIu5MsLfnvDzwPcJuZQONbVSgGx0WZVqQt/aQpzh",
+	"rXsLqM7jEVhrzhl1efN0kXZ3mC/jciiOPr1dPGpPpJEis3Te0OWyOURs/WTL2Sy17veU5ThbNmojcPCg",
+	"Oz5fWTYkN4YKhqcrJPUsJjDUS001EG1KNZGXuLzaTLD4euXgE6K4oSrmP1i4A/0P5FSTtWzmHonSfwnP",
+	"gVPELufI/E+XdjXxvKZRrAYn1eQnaFZNv8Cn4YuktMaEoT0X9fKs0pOlPldgJ1mh2js3zWoClsgccv+7",
+	"8Q5op0ci+ewFSlmrBiXvZ/oMNLYd4juP9IqKvgquUtFqMwFNgSMjm7l48RQzEHGWpA1s8Lb2AUW1aJOK",
+	"zrSxinhGlB5oF2oKqwy3v9EbwKQsGKSAPhISmjaVq6ZY28VHiMOoXDXNA6/2pCMElatRC9O4gA9DzKVU",
+	"juYCTzDm1HBNbIP0ExYJn4H1XhOjhmuLOGCaepnklNNwEQ1O6TKkwiykdbQPNkWMuAnlMswKHhsA2Q5c",
+	"IdndeDzGIcjec7EN3NP2sc+NQu005yEdYI/bUTKkIWbLig2yY8cqtqcrP9JEgxmoqQw0a+NJdebq/Vzb",
+	"WOmV12hj2WhpbPeXo5HgwEpT8Wjncll3CewpXDhIS3Ihp8h8vt3/7uHD7x/u3/uODULUiAeX9UARD8cj",
+	"hvLkeD26/UbO+9pSZ//H8S+jDNxrbCC8bn20eTu9413ycGsw+/R/wWLngwvw46Q7Jv5M6+6RolVJwk2q",
+	"XH/vm/WzaKbnEILcNxPfuweqbXUf5tT9HLrnoNfY/4NO/3EZ4AofPXpw7+F33+5/f3C4/9Hf0O1d3M9t",
+	"3uH+998ePDjcaefyKx/CIndZdg5V2Djx++msgb+Uy1o1ycx5Dh83gP1+fBeDjh79fe2Bw9F6+d+eUovH",
+	"IXeNbh+W/AYxRYjG+bEPMWLnAD7ZKHQLow3zEn283vPL+Up0taPtfumtLlcEfPP8yY8yz3JUQ2plN3uZ",
+	"6gz9PdrkQU0YjUcL1WCD/isUeFl6GJXq/d3f/eIv3o93/8NveeNPAKKXfcxg+8zy1qlgUAejVG0sLQ32",
+	"S3bysThdunXDuPgvIZfOFBxri5kolpdVNaTiaoNNUGsWsF7Y9w+bIayiJI1Ybx7fZN8/h96yM1Kv6EcY",
+	"JCEk8oR8Su9S8zfomSkIXWEC70wogaIQ01rJhvTtYxR447y1EYVy8qyI0F4Bg7RjVhiuvN4QqDJlrFVn",
+	"GvEguJ49reKpKVfXsSKHWlebDiiEG77FBzsi37zSPtjkYJt0F97znWazqTpRJ/HsHGFtwoz5Z8saM4PA",
+	"fY4RNJRrNI6mGlpNIARG3fA2TaPp5essMoNqTkIts02LzeiYP+CzN1OCt91/0uRmdvUEF+m6xtDY3lVj",
+	"TdshSrG9N6QabCCaN9mKEUoDhugWM30XIDTUxmRisuL3xBCZwdTFH/LW+5tbrS/O89SnS9H6xDrIe8MF",
+	"fWp7HPaoj0ID7Nfa7vaVR0NL93ZrNLzuH851/jeo7CrziZyfvYriTFZ1vjI1FaSNSGIJTPV14eCh02Wj",
+	"JjGwYBOBx/U7mvpcPm6hDzZEOmUd1Ejwz7VC8saCMNDZd5H4pyX7stGTNONKz4jzxLGSg05kHPBz6v4a",
+	"xmwPUJgvhvcsqcT8f49f/yCOcQgbrXwZ34C1ORL42+0RAJlLJ5dVXducJZNTckkWh6dQmmGSrFpBbevs",
+	"k7ZhmydYCdu/VlcqmdmD7XGSAiJcHyk6WJh5mh0SWTtcncVOwiJ43wMP2My7jqZ57NlWkS10woaNCiiz",
+	"BUQ0dcOkKISLXVllZdmcVhB2XvyC9IOIEywKEmsL8jZ5yHJdspbmo8+9mRf6JmMMNwhbgC0MjKmKa/CU",
+	"mkq+SBuNX7/g5lsL6HnBtcpRbfDq7FhaqjcVvVHS5jd61UUa5Y0OZW7wlkof2tto1N58rUoXk8jTvPLo",
+	"kMFxbqbam0h7iq1dI/UpNuLzhNpDuv6VuPmmOEmQwH35VCneNMaZ0+XM80IB6bIQBw6PVTYkUdxEneY1",
+	"xCNSmc+q90qP4cN8aZ1QPy9lLZxn1ZUOiSU3VgZz8+VDMZEYsrzhEtoTr0E4uKysYkeYfxyZUiMrbEOT",
+	"m+RaFoHdrrM1RGBL69qVqjvHceu9RfA9jH1G7SMIBtERWSPJKKNXYg48GeexA3DPZuSeXARIcgtu0QDb",
+	"R/gnWItQGiAXuwMb0CwXbpPKJ2N4OxfDEJceN4ykIxe0LEbJogADju3wMGJJwstmqKwrQPB2ok08RWAO",
+	"TVoq8DtfIXBgEE9aXrHHArsZRnG+hrDWXbJomtUGZfMCx1YMlDDzeu8TatrHf8BD3pIzHPyUZ8d9rDN7",
+	"Kp29BIckiuM+gmJeadBDc552gb+itfIbS6cazpIPBBiHynPSnp8ayCJIXeu4L0gp0uLVyAM6dw6LRaAh",
+	"Yirz8tuRFkdvXkDA+jcWhAfol2pch17h9136oyqi6z0xao8zF0oPnpKSjWq6fcAaV3pmMqhUlrGIYNCw",
+	"z2AiXjTmrJFzy6mLmvIofJg31YjGxQe7tdR23MbPoSWhssbjUHeHHOBjod6HrP65ArOSFeeVdaZZ7Yln",
+	"mAYT7NfmPdXF72Qpc1IzOLE5/YxijEg2PqGa5hZewNxM73MRU1cXYplMeO8f+h/6hHesssKqBuDBkMyd",
+	"EW+fHZ/gT+/v4UpQNRDr99+K3+M4xLNXf0U0YysSyrF/yJEDsfxAvLZ/V2nhtFIlWs6njSqVdpWswztc",
+	"2XBqtGtMLayBdDSc0h/FM1A0gUXjWDgijqLJa86ErOgoVw3V+Ck+3OGP5R14iNP8ZssGuTd8FQxO6CeA",
+	"Bug9UEDu+OC6PREDYRhC+kw5K+7v39uDkcXzw6B1HsfRP8XqeSdMg7rWEZxgzuSxJ6iOVoigS8QwH3SD",
+	"veG1DtKTANsELlLTmIZDMmBtwNIvil/+MZqaUv1j9Ejs7e2NxT+8pMjffCw8jVGCpHVgRxt3K2pxyA3N",
+	"OZA0zsLDVVszV4QhxXMPlf28nCIJLROWYSEbOVcwwdqYC7r3FqqulZet4j2Jmw03gfdnXMZKYyT04GZZ",
+	"rmABA0fDREWslP0fxU9kwy7EOVY6go310McUpfinZycF58y5ZaNV6Wt3onkI0LSpkFaoUUazaY0tVLz3",
+	"t70qK4ycChm784q2SXqekmQjd+o8FeOwkrjub8m1BoX3gVM1VUlJ6ejztmMWw4gXtTgYkoTUaFQce6Ga",
+	"lkEU8GXBwdMR0ZR9W3viWOnSI7oGkyPGeJxTVYKGYcnxXV5QXJ1qJrRBIlS1VRzCD++U5E+DhqHJH4xW",
+	"1O4j8UdqulHS4Yg77VUuFi/DqmlMu+dqehEolgcGuwKrbp1ahCu/DQ/RJmYcasCHPxCvqsfoEj54COKR",
+	"p+WEC2WYGVFVeIRSzzWxD/TMizPm7Mxs5vLDHei4SIrOiCMq7trQkFo0cESOqVYCTjxLBQlPGBIMRnuP",
+	"yAtPFXAPFMESCj/jpvIrY0Z+48dCBQXs9ST4N2wknP93h1Ew7ryRDcy+YDt+4lsvqzLFxiHSbJQXc2Pm",
+	"NMU+74kXabU1q8gaBBMt3irXrO4cgUeuCJwwyOChDN5cNheqpAq3K0UAtVQlpOW4I64cKv9w922CgGdM",
+	"wKCgfXiwf09U2jolEZr2/v79dup4uFICG46YiraqFatJfUPmEfizNWN5pC2jtM42zGPqrWDscjKaM3AR",
+	"9Rn4OQ0Oc+GrgK+4t3VfufZg8M/kgY/Qi94gpyXo1kqLGdxMzMdwUi+liyWGCY9TliWz0D3xxON0wrVG",
+	"zJR/Cyrtyuf1w71ADFE6vhpioNk45tPChQrgqEsXXVlO6dawXmi0LhDTxA7pwhkH7R12Dm/+UkjxR0fx",
+	"eH8kSmaRD36gOMM/7v1DYxDOVGmLdg+OsThayOm5unO4t48aU+Vq+Pall+WotCQIAFzgZ2+fnjQLpeWi",
+	"AuiOvf29e2QEOUeV4q6colPtLFeh4y1tcS6JMVSDZgLK1zes0jgZkjKxFM+lDtmPJFDjCbVyZRmbh1qN",
+	"rgEg9UoLhaGdINwH9viiHD0a/Uk5cl++5VxIT484x8P9/aTMFPyZyKR3/8mWymgj2Z6pQd2gCrFuUMGx",
+	"78G6398/6GsvDPDuj1ou3blpqn+pkl66t/2l56Y5rcpSEXymXc7nslnRQuCKp6d7NB45eYZmaBo96Jsg",
+	"2ZZy6kKIV0fUHT0ava8Up6MscvGaqMGnsKqYWwaqElOgx1kKHh+BCSYoJmuBkCMRVCshh+N2ope3RSU4",
+	"pHBYI/BrABv146gp60zNw03g1Ac2C7bBMqfLplHaxRFr4//Gy6ssqe6sXWknPwgFUpeoLHsJFPlQEWLo",
+	"h0eCjMnFOnW+Wa5RJ94Nj025ug3C5AiKj23jQ6f01m2eDB81s+mA0CaiFYjPyv52sv+pMfrsk50seOP7",
+	"7W+QtbfsnMS3BKrT4Z0DzqUX5kaPvr9/79uD7+7nziaqy9gjMPC7aUJ4ZOZrPPKJmc+N5s5ukRRa/fQQ",
+	"ATnJiUMwEhRHvn1WxhlS/FPxqJPVf2MMdY1NrG3QzfOJ9b35dCxiPa5uA3FgEYt/EwZxLarbyBnKZjVp",
+	"lpqSdHOl8J+A2mvXoL0DrJOHaiHPOzq8sokr0diT5kKuPearyU2VhjjHmFjizJ74geHDq6Dkr1+mT5vV",
+	"26X+VPcp9cbISJ/nRqUh5E4Khk1QVikWGNHVl31U7m9/4wfjnpul7p6V43NzCWYXnm1trBdxe06FXJaV",
+	"Gz0aaVBhRxuu1S0sm2jPUBNWzlTMs8XjddbI9p3br0Alke0hWnFM8CU2nJ2OAoWmbODX/F4MbownjVBT",
+	"fIFObyHFND5xRO2z0gaqPUaiY2i7t2bhE3R6w/eoeBEOCzSCLyMSwgzB8kCvk1oorgmIMjk+Q9Xxo42M",
+	"hhRQ0DAhTxyR7E9ZK2wVx5pZjpFh0NKLs0THyYrq0Irj5UI1bL0AlCMbMPVYI0WnEK2l+uCgnRotrkqz",
+	"fZXsDO9Vk2MsEOaRgrmMR8EkRukSXU9UN2lSHLHx9BvLvyH6pe0Uovnh6NUzrkYD7fy8VM0qJvXEyJSU",
+	"y6Qe/BRg8sGDe1R4bVM8/FqVGl9Dj4g3gJpQ2EjfwCIkThjJDSA5fRznOUJc+rtkWhwNeJLwPiEv5dZY",
+	"ckogGY78WiuyiZoZr25aX4uWMFyU2tvKqQBqpWOB0KoRFGJHdIum6S+Xt7dY9UsU3c5NcImx26qPUSd+",
+	"Mvht0Zj3FQgcBK+8g1QdWTKl1fWw5COPGIXWCnTtWOVY2vEMmoya1FIE/Er3grM6EOvtUichv1TBshcR",
+	"jINgfBk43PpxijeqOY5gnTnRsv2JpreFOyVnHCaLHKiFlxNS5TJHHf/pYTmHDx7uzHBO0Hfs7TjQOjpo",
+	"ZYVQxWCmRU+0tL0j+nnjcL5yntLa161MBZ5KmQpt5NfCGFjBOfNEfLssAe3c0/NMzHtF4Vd1zYpGao4S",
+	"jGsMq0x1cZLcQSiWJqT3paBkA4/QMcPQZRRo+JgT+PxlRHeghkJpKpgqQVlVFlEfbBvHm/3ASXADxSW0",
+	"UqsgvCBB1PunqRB4OLA5n7E45qoRYGW3JmFgCc4f2NkZpoFLZLolhpSBj6qahWbR8UUin+EScl2n6hoP",
+	"I7Nkh4vdhuqGjVNvn9zEQRPbYt7wNHepAtH9avS2a9lEnqDPfrweFnAjfCOqgN/d++67h/vfDbCfxLMx",
+	"TMtLnu84OBlfmoK8UIUD9oOhy2lmx/q9jyT1KhnH0LufxxIEfILS7LliPbbojd363WHgkviheGiW3EiS",
+	"lN1raT1fkwywtsdb5IBkTVNhgJgzUJhfxF+nPeglha+0SPzTihaePzSmrsHG0G9gZT8pwZcL07KceF9j",
+	"13WadYJySXEu19qEelGOYsasadtYnRFBHY/FF9vs5a2p68dyevFJ3ZNv/ZL95qD8qi5nuuaolBKR76Ao",
+	"g43X6zIEs9fK5YDR0HTWBwEy9oo55dcwqkYZEBhJQr1QCi2sXLaEfEvYrpeMi5hbQemFtYL+o0SLthxR",
+	"OY6IokLpnTOaGgfSwCXMJG7ISsuoIlWCDgHj1SYZb8blgYuT5OivCQBbLjBYunCrrt/ULxVbI+ICtRcE",
+	"19jbc5IloCe0YSMurjbhsfTe7R4tZdROSiKsRc921yrEvvuinJJErL9xhWYViHMt6Chaza5+FWc5x7g3",
+	"uuHGDsinobZNZPbrlNpywWk3QSc7imzQWb8yh1kiwQsFJh8KfM/66D1Ikuf7W4y/SeXBzBtbykTs+bDt",
+	"cCtpheGkSVwv6VfAk9m8u65Nbjolm8y2cUluyHTLatxXrrh1UH+2qG3s9I0K25eupuW1ru4BphP1Cay5",
+	"S7fRlovLm7HkkjGTfoU0GnwBB40PL7WPNhGJ9P9pTbeJBFsby4B2NYHkBkmWbLdRbN1Ls2nkWiZM4TmE",
+	"H3zLDeQhxsgs3KiZ4vqn0gXosbUAtRb3uA09cQ0H7EsOUftqLLjXNMhS9aoYrnaj5/8qVlk2k/Tf4ifx",
+	"PmX9LyRvHO57KwslMcyAu7BKRqHlmDe1yQcLNoS/+SF8EotF6K2HGv2MkjKTqmowcMZ2oKo+890RRuqR",
+	"4G8wU6FLHnd/4b8+brXdS39l8BsRNg2DjzZnnPDubBOoInRBshBBboKUnCg2vQ9NbogE8rV7DzJAd+8+",
+	"JV1uIctfrzpjdJjkrRE0sL5+TvcjijEQcFObM1Ex4b5eKP3iqeAC3MFa7G3F6Ag24Wu4y/pC4o6o+9uk",
+	"Jo9q0cvdOOgvG/TwiRgZg3HgqU5gOP7+DtQQBqv4+7uP71ICifJyAm6A20PcGTa7QyKYgjl6t4kmxj1+",
+	"BsAG4+bv73/vbYzQKcmodNvx19AmJTIRiin7JWOJY2cMVGdCCVfPTDP1FRo6Pn2UD3AHb0kg/EFdBgIZ",
+	"Jgze31BzEMx3lBj+q5LXrkKdT0J+fCRPX+YcSW4oYaayGfxp70ac8E22fb8p31gCdcHIE28j3xMdevbh",
+	"yjjMAjvycBymidJdnEUgc364z67uiXfz1Z2AZMXl6rm7U8zp3su7a/d4tzMdt83QvxbD8lVImW3QLVK+",
+	"EfK9S8/8krc8nHgK8ynzTLvROOAiiQc7AdH6Gn2n/LpK1BUck2fdG/kzXifrVH6s6A5/S2f6SyDzm78l",
+	"YHK7GAzub9jNS5mkH/0bu3iudKngukXeS+EO1zyVi2oC0FK9IvCxmjbK2QToDREG+wTaRfUXaO02JVru",
+	"okechcmk0uyLp1+RLBuAvj6xIAtwVW05douwamlY8DBlJPZKr7hbtyi+UvufOtoFe6WjsYEQf5OIcxJx",
+	"C40tkNJ1mNfdX6qyIw1nhVFPixuv6YjPzAPtuaER6/gWRFBPN1++BHp9iZJXeNe97009ONKMicVAQWSd",
+	"BhrD6g85uXAjoyMM0svtzO7HRSm/BAK7hdhCnNMNiH+BH/4m/V1H+rv6qVnjmAMVMHZOIfaPPwlBbOBC",
+	"X20dbU/4DY8HkE4Ohr7JBBSU67dxUC08EtH0dj2tG3Q0JOIhStrXdTh/08y+ZM3sOueUIBYG5MQo7Zqq",
+	"jV4A55STXrqVdNC5bs68EcSiScJjEVLpnRY8Kn5HFhcOzghZua2OY8Q8kbIqxUr1pdri3HaOIoS3oPrC",
+	"sOik8DhByg983oFz2g1/nkAphz8Pqzn8aSqQPPhxqiE9fG1mTu0S6DU8duxWvaMw9mdEetsCwphCv4rw",
+	"r7dKEkgJbg6c0ZRtwHfDeMZd9WFhmu2sA3hEhnUQujCzDlOXkXWsHeVn2NFvh/lLOsy7nbwPd3S5fvoG",
+	"VZgIx3CVKbmTNYcwsY3Rq79AsGUfO0iNCnrnlDFuLIhLesqRnZohMLXATr6KI00HpH2oYRJYB+4lTOkK",
+	"R9yd33WKSyZlDXxvlx4SaenOlXaw2abB8EjGw3A+7NKjoHTirj3ONGxUqaZVCaHYP/gEOBGqfmG5gAgq",
+	"FtDG9sRT6eSptKoDF2RVA8HU1pdPiCIIhDVXtMUE+9woWZMzZy8F8MffkiA3rz7AkggZynFQGYkAv194",
+	"ZwrHcaKeUQR8RHjuVHlYZNZrPMyQZVBzLCihVxGILYJG03oqy5Cl/vmSa+2DTFidnbs4ujVWeqKsewmT",
+	"vSU7KbZ98hlA1kLH/aGeQGE+wgeRsVp0G2sFELGu5Qh8DYzghKgTyZnoB/O7NmOsbYvsZA1hNDWyVnaq",
+	"RrsirEGW6HKxKbUWixYIKehJrxe3APofiblyspROjoGp28o6IHqPa5j6MX5eqiUwl0Y5WWmOieGq+KHK",
+	"UDxf9Dh0eqlOxTmUoAgVFfAhLLJAOSLkkrKsxoQqapjXC+d2CnjktSrP2jkhPnJ7De69VHWFQGaoxOAd",
+	"xWvg8zO4Ag/ZM6yDFiuY9nTZqHoVoJH5rRnaMWKp6gjojoXPz5Yaki3RI414x1SBAJ6cyqVNSn0w7/UI",
+	"yqfo5doTbylP2UtvijMw0zo0Ppe56HPUPCZy2AbMhhVpIk1QQLv0IJdACLBl2dr9AYBrU30Chnanusel",
+	"nEOJBI9dnZ2QuHMH0334VaIBupSw/3bFrlwSzYL63i1pci3P88/mUtQGejXiUlacngTuWSoOI5KyVp7a",
+	"xalyl0ppX7O1isj3PWOFlvMDfbiP5dooZvXeQ67WdlMhrGbqlLtDdUza7D+U+jqttMShdm1fWbZP9PNr",
+	"cYqNRw/2721Yvt1uzVCUeH3pjmJBDD6BVPVHLIy1FZSR4IyyuZkr7cZiaZeyrgEBGllJYkDFYhbdfFNz",
+	"qbF2qBSzZV1zH8kVxed1q6AKRTG2O+Qey62xYT/5FLlTOEu+YLvpOx9cYrffMLtp3R9LfQLv51DWosT3",
+	"4uk4ZJaNxYs3AGTfKIvuoQbMgH1jowLkW2LON6CuDPYgwlLBvVdXsy/fgZgEQczoYtFXFYmwcElY1g3S",
+	"UMxz7rerAgVfAWQISsNwagxgsKJLZG6sEwf7++P9/X1sN28XfSz1MPghHJoH+wEq2XIark39Sa+6jXR4",
+	"U2eiN4n1uoCI2AHBa1MJCZ/5S6Tel3DLuL/pVNggfio1CK84q/D2v2l+LlLsFiMslUeK8VgwZTxB5JH/",
+	"jAlTp3Tebj2vNqtdHZUlqVY6yf8jzmO0ikHWaB5prxnYZ+pAkaA1WJQ8ERjRCHsOa62p8TFeAqLyVlzx",
+	"o66rCyUKikqaEDVjzbGk+CRWe16r8o5ihS8LG5LueSytAvGVFbgw/brGLSY0PJb6U5s5Hku9JaEV9rn6",
+	"VVdceCz1lmIKV7i/hwLIk8xJxoFBXlN+1tdhIH01MVb4arKgdFbWTZi0TWOL4AjlJ510Pfmsj3lAt0l5",
+	"3EUf2YUKlJ8xu2s9zNWvLt4PYZGCjhHW+mohrsRjkLti2z2lJbm0HpmAAuxHVN1TYwtnGzRqbkDzasxF",
+	"bIBmTTCu37fqqWI1epCLevkgju8WWSG1P4gbHtwwTW4myV9rZOxauCvPdwN5e0Mu08Bom2ZN52WLF+hJ",
+	"uLQzlBtresaCmKGidWIYZej0RAQgpEMkfOg/+HysdwSBPTbRCsg9EkvChQNJtwDwo+IOtJSAxKUVZMvK",
+	"umVzmrz7jfXG5bwb5VaPFDX+ORwpsee37KXOny7yYfvldsq6X+XpOlGZm2SHsxYr1+RPWs5dwuful62p",
+	"l2TbSu4fgp9hB1ZlRSEXVQFif7Gol2eVLkCtDmIIHSF0f0S/CJ1EJUtRK+dUY+FES8hdi5qCA4ZTMIZp",
+	"qBYcgDdouCX5UHlkZhaVDH9lea6Mw+CzJqTLsBEaAoZiJjqJ4lIcolC6nHADRQQ/hwNOTpi+pNFwhncL",
+	"Kgky2qQPaa7PXhavpF9n2uda5P32k7INILBftA5HMhrP0KlmvSvN+8HRNSPtRS6X7E/K3RoV7H9SSWfv",
+	"K8MP3JGj7ogn9jaNJc91lWeWHkYrCCJQnv6vXRbZKLFoFESZAPsidNu16vVo25iyipDIJFwyvC+14yap",
+	"8bYEExrp5xFNhoj7vwWX5wtUXlGIGagwTFXjqhns7UDbSPIC8XCMvzl5eUxQNppQlmL5cDxz2vV4NZ6k",
+	"3d8iGR7DsW9avfWQZLogaBEx5RdgEYHRt4Y21Ouawhml799tFLhy+3XEo2D4oifZoJVuPwdeHMWdJ/aM",
+	"3yPDrfR7WVdppl3yfgYTH3vaTBM9Ulpr2xiuHxr71NLaNY68X+Ur7XPb2IkxL7Ar/UfaB4IuGlMuSSQP",
+	"b7WTPvbEs3CaKSScMWNCsBqr/tblQkvhqS5qIbKHQDXwxJl06lKuQAaU8QbWJuoYuhSUHgPfQsyUKn0M",
+	"6DMfQ5p0De/QuSFSRFESgqKWTjRSl2YefJIUwFo5NUfpEwjovKpDNESwN0htLwmSY728d1jwbci+50q8",
+	"eBpy5KBT9INywbtWukyoPTgeqQ+L2pQqWLtz7kR7UbWryIRY7Y4jEUOBXtCP4HjuRGiPR9atkKggeud2",
+	"ZeS4bhtNFhAephA6FmFlXQraTFhasvw6wr5xwmE2uWmgfTmeyoQBnDRmeVorO4DTrxWk78J2yAZLvK4X",
+	"iYZzZmYzjDT030VdTQb7mni8Ehxe5qMW4c/KJt6EYOnLpV3CCJ4El9BugvPPQ1zcaPIY8mBI1cjENfgl",
+	"WC/jGPGjr1VLaVgxp/V9Wh9QjEboG1K1mPATvYO6P2BER2KuXFNNsc6NaRxsdaUxQ4MQln0uARixaLyT",
+	"quytuwtNDI5DIYp5De1/fRERnty3BEX4eqW/znriePAzzmC/OLvDdHJbd8myaPtl2tSnh4kdZBWFCudz",
+	"KHbtz1aF0VzeQyJnMzV1IWrb0gRmFZa2FmU1m6lGaSc0YsyO06wXVmpDhDb4AINPMESLs1V0KWtuY51d",
+	"Hk3dax255W1YCaj1I06j+7RWgrTvp0b32gvM0k3Nr6iyWtAYbnwVo5KRXUhPxDCMDBG3uVDr/B4hOL/U",
+	"3o7vTOvs9B3owRkrbbvF0BAP+NGqmg0hj/4+CtcOjOjn0bsWo/gl/DoEnbp79/rov7aU5IUkm8hIWU0B",
+	"n97dVOhH/CluqKfKScgv7bGQ4DNfk+Va8pj7iHPn0KLc7ZMQ1V30zw0yp3EWddehV4U0oxUJU1zVmJxq",
+	"vno9vrWBytAGfh1S2y41ObO4XYqkOfSQIoYttlYtWZZfbfVNT87frDmCe7lvPh1wpwC6HJ23Cq9s8nq/",
+	"Rb8z8sbklRhq4q08ZtZiuKbpcFnM6LPL6VSp0vpwKv8yZenBz+etbjJeGx3qc16fH2fTQSjifyykFQVd",
+	"tpPWYhVcxaRyfWoRtbA5IyQqbvf3v98aDD/Y5e0XNFi+CIAJfmkt66/xhCWksfXe2JRCsiGw27YLzJod",
+	"T8APrF/4UuYAfKVXTHEUVohW94zR5eaI/t2thSW2SnteC7gq5Qtd4rW/ORpXKUVspfUhfsXtF8alR2bc",
+	"5nSayoVbhup8fNst5PQC06p9qZ2FXIHXxI7jTUIigdfyKcrp3n6oCBvTrGvpIa+o/S63MwD7EA8i5npH",
+	"R0ha2QiDHQ/39/349sQRp3XdOww2hanU0CAugIpY+2tn9Cd44MtWEt7QNPuEMl4Fv4VY7mQmmy5i0Ffh",
+	"lfuJEvnWSPCWBK1MZGGMM7+zOag30qZZKFRcT568ScPU0YPmK9z5YN0forHKom5rjZg2qlQast5tzhe1",
+	"Hlb7Fvx58rSqK3dbYM5pF58jxDbpv+oPHvABtjoGQHw9GCSpU8ozYS0anIlkX2qfO3p41Ek/iZtmewSK",
+	"0Uo05hIhosJrjDUEnuonZqkxANY62bhYQzI8C0cYw2rpCUtVIqXjvcrGqMTh3ablJfbSZ3cJT6QZOxeV",
+	"LscUnhuW4TOGq2yCY7lCoGCbPO7+ArP9yFHWw+z9kplfAAdIUrpgZIxLY4WcNsZSWSYgjF0zgE6VgDcD",
+	"ytVbtVASq45EW6lXXPvs+36i6xd/BmMWluLKYAahq79UpAFtKkcSNoDWxG/xNzZEhReX6nQC3xU9gLhf",
+	"SrGSMO9d/Bz3N1IWYghRfudvOgXqFHB+xsI6sxCmYTU1nhfT3GD0Yh9rKJUsJ5wMMcgOGyGm1HuYJYy8",
+	"MZc2YgVwdoNdWafmoqxKiglCyCPWPwJn6ci64oh8u3O5IuWCCp/69jWkkc4rSI2mA+fVmm0lUZ8qWb7k",
+	"SV499hgZycfxDm9QtPJXhg2bLtYWB3yaSvMrtiOn0xxwJq9lPB5yUO9G63H+Pve5U+nA4QKfS5h2vcol",
+	"3d6HQ6WNDrcZRN9RNZu+DKPPe6xu6eaLkzpGP+ln8PLHIaCY3o/5mOwuhvK2867+za9XotFdD+8gs92a",
+	"F53c57KuvQN90DFulGtW/af4FXqCWrvMNnCFsYdrChv588RRG7sR4yX/ScY5NGYAipmZo5NJq8u0gx35",
+	"AuUTJfn6OADvXmqMmZMGUNf87nzscYO8vgDPouaMGY1WuGquBF6HMI/ZskFN2z8Np6vSywRkgh29GEun",
+	"c2Ur3sIa/8aovhxGJRumk/K36KRdcQuPzbyzmlOzrEuGXOVl9Vl+aQAE+FD31hIpXLP6POyR8WqHpH+3",
+	"4JJCAEOa6R0xD0KSNiamp1DaR07USloqhm5moiAnICNZx9BbYpY0LQxk7KY2TI2eVQ15UHDoldHjNhpt",
+	"ZcWD/XvYMmGpRrMZsleDLA2HHvzFOuSVU/bQOpBvYIHkHmnQapKzM3vRjFZ4V27HOzOh9RnC7fwbfrVv",
+	"XTvB7miW2bC9ZyEhB28Xv7Bwu6wR0ldhdA6CTBvkOU14wOSi7b72rdp9t482slNEIl4qr7G/SVXw7ZVN",
+	"PytdfgFRWjz/V34Pe27MxMoim7qKFpKvgV5ZZx5IrTtEEHKbd73ZZ5DBClE5Yna7ZSgybqsYp3hlvmGw",
+	"SsuSwK/VPOH+oUDVfCN5+0PxG5n/u5F5jpp6SP8mzEWlglIgk6Vl822fNBXjRSIOVRIy4kEwzRkkYVRa",
+	"SBtzt0ARg39DucIKZKZYDKSKd2yoRdsqLpFC4KDDcfWfoqBXJukEChRulC57DpiXbOCNH6lQ966nK3QW",
+	"lbl1qvRTQ6N8mpmXiz7c6rC5oVBD3IF1bJ1fmbk1IOvQVmXqse8CLrsL9s7T2CHJMh5/kL2fjLaT+DnI",
+	"PQ7QKkt3PukUx8HviHhArcCoEA5NZwl+LjVWZThXjeI86tiqx6P3mfn5u8YfBHsbJwHTKV2gvLUsSkzp",
+	"TBQaurLC2mlCglblloPT79ncAkmNJ7QHd/oGgaQzYakUPadq0Bx92Btj65DWa5mMIN3TBfYZ8l5IOw2v",
+	"wl5z6Oqe+CmbUE/nphynHVLpEqrSzEY16pXVzUTPhF5pfAV3VMS2acjEcr3/DUgU9/BUERAyxmdXQfvE",
+	"cJGZuuQeUa2iiCg20HE8YaHVB5eMdE8UzjgoUELEwbdMIMy+faMM5XTvlF7O4dRLDY+FVYGDQjMcvetu",
+	"J/AEeO3Oe4knFTlKcoiOsKnkiydJq8nXr30HX11abTKJbZ493NgewNuvQiyL3PyzgZOncTFoV0IvhbeV",
+	"I0/o868dleWNyjm3ZoL2Y3zD9+O1AkWCjCPL8lcKaHtUlrcs3WQB47bK/yYS5WYw+uDBSfEHg54tLYNS",
+	"Brsl7ikF02LK0UI1+NWslmcoPlRNWzfIVh7PENq/y6EI6/wb+NsaREwoFx4WCbOCbu94dXXuwZEYUTyr",
+	"NDohrFOLdWRoxg7jjHKBV3Wf3p2i0SZWh7bq/aOGon3aazKNEoB+tFAle01aN5SVM8znIOcClf+UF4qi",
+	"iZUGdxH7k0IlVqyV0ShX4WBgYUBqUK4FW2uLAArh91SgeAnScLEgLBQsBGwBwZpfwigwdmNh8LGxKvH4",
+	"0CBbU2DWszJLwUW6kCdhAP9Wa4L9GjgKRJvaT+/lDWu0we3yQxIiQJROwg3m3M1NkxZcqSxd86JsVqJZ",
+	"6l/lVR/cNlEUpQNPlQyxnhwbu5I78Nak1T4OtkOlc9rWloWT2e65tOforYRNnZEtQzpRVHNovGPlo1BQ",
+	"21cL/ZbtGie+uieVXOzNKsZf80UiR1P7fjQOOih9wjO1q9L5HHt5cvy30XjtWyhwDUrmZy4xCWv1NRUK",
+	"H6L6seVd1pdyZbfk4IAlYx7Y7NrxIQof5opqllpTogOiMGPha3q95WfdZu57wV1+EpbvO+uhDj9+BoD9",
+	"XLmL6xaAKizSDatXvar+qSlXaOoST47/JkxDFeqR1cDu+gKG4k/V4z1xdGreK/HwvnhVPWaYHAXlzc/h",
+	"WQxVUHPTrCgUbhyrjCAaF0WNKI3RcjbUK4aiHtW/FNa/XchGcRtkpKXTH9QypacGHZwkRTq0c9GTVN8H",
+	"x11Zn89IGzruVqunVSajBtzzmH9PRd6FahqfCUOPkczXLHUAIIHCqADoqcs98cbUtSjOVOu2mNCbBdsT",
+	"YWEIigzt41yvTRRw/VT6jKpBWIeG4AKsmbhm2KPRYRiwDLh06weNqP2WbyAqxmpEaegulYl9WNaEbRkN",
+	"Q7nLCX+l6yV3PeHKJxeU/8zAp1wmb+Bl9Yz7guV4xg2l3x1To+lXb30HPSVgYbuErM9MU7nzuRcaYxaJ",
+	"xkIaRqugNiA1clzp1NTLuRaFFz4m0Fwx5mjY9m8FWycwPbMU0rKksgdFQyTUDLFyZTt1LhkDn5vgTBc2",
+	"261EbcyFwOp/3FTPHoX5Ze3W2PtoPJqXD+D3c0n/PaB/Dg/v8x8PHtIf977jbx4cHI7Go9Nps1q4gTtI",
+	"RP2Ge6RPr54+CH8f//ko/fsg/UAjiR8fPEw/0qjCRxobfXzMI/yYo/+YP2tlTdXlF8ugvwE7DOgDfhvG",
+	"wcsR6aQ05MEAOGQwVsnTWqWuBWq+b4Pgt8nC2IrRYzOb1KhZ9QF+Ws7oD+5k4MIfy9q98W3Ah+PlLH54",
+	"6tvatERmg8EuiuQhMIuPdhlpVmYNdXviSEeuLJ1/0XpmpAk3qHfx4qhyPrwNBd4JpRUulXCw6Y4gvm5m",
+	"HZBcPLwF30K90Khls5o0S71b8fnB2vo1ZeptmvrhrYltm2R6WFyGv/m1VI+/f/BJqsenK+iM8YmHMIDD",
+	"29jL51Wt8Oa1G0cD1yPe9LYtpgF39XJaNwb8xXywzrRNYp7LD3dO8Rw9/PZg/7vvHt5Pv71Dxers6NGI",
+	"pNLRLjYKGr69+wsDUfaGObWZWoXIDFNVU1BTUt4rCIzn0aieFN/TKMySAx3fGK8lrWgjFOHdrlelxD7X",
+	"zuIWwPsXTwPWPT7fkyBelbunh38iJXGzjvi14GDS7gnpSenThB+dtMtILrWNIxCNmitAm8UQDK8JIRU2",
+	"Sy0OHoo5i00BkyEHdfkbQX6dBOlLii0ac9YoS6LfLVHnGucNDlsYft61nDh1T1dcFwRE07YjCtbdh0+j",
+	"T4m4py+JCK8DTgaEeHGxkiE+61R1JiczPAC+5V1LqreczMdh1l+BTygO9jpuZliz31zM6yD8jqKAlWR9",
+	"tRXAMNjdvBtaByFrbDUpe6/xuOVCTtwzjZLWaDvm/F90qqLHuTGLRRK0PoY84ASFo4veVznr0ftoaKLS",
+	"3kD5+4K+2gPTY/EHj+djW0VR8ZGgwONXdIgFmSkbCjt3JuBWsWEMCxnl7eHP3ucromTUTdImLQ+gstuj",
+	"uiNA4E0UJeFFC91/0ooo3DluR2UxiqCvX0ZKGsaAcP37UJHSntmqg717q2uud3puNM6p16V06g68PMpO",
+	"+2sKwmS67RFN+DB9NYGWfJLU+81FSvpzuqBgl6x0fwTNc1IchRTnqwWoZK6aytrzLsITAgYVEqAQusxX",
+	"YocT15jl2TlJFeOWVDKmqmyiUZdNBcbrsWjMkv6w5xIhOVMo3DFmWHsPnsedb2FD+lGUXgenfoV0Ts0X",
+	"pJICTwNny/FCTavZSsg49nE6ctOIU+POs35yNubehmTxV2jxM4AJ4Ky0jF2vnw7r1MJ+Lc5o2KKAFSkD",
+	"wV5ixv6p8vSjyuTY5PLD+qus8znKIEVSlbxBTulYyKRbWwHuKwS1xNaQninJAzxr9B1e0145NVpYGKv0",
+	"cnsVcCjzV/ifaJS7yti3nr3I4+ohQlrbMTkffUmKry1vMcfewIlPk6lJ0LiBlN3zyjrTrLZSItCJVVg0",
+	"c+GzVoDgqIAaJ+nOZXNBZIm/k61jLMqGUoBkrRouzOch350JZYHHIWGL2kWaJb0UQWcaeAP5cy3nIB07",
+	"E+Cvka61KMFXeLoK3vhv4GEzvciaW/7MM98ioGJEnxeWabY8Kl80sCJ12v82sMjlrDpbNsruXOfy/tYy",
+	"l2vCHuIY+ingMq5NoIBVLAK4eBAJEcqoNwSrMfMriYMdPAhdbh6cNpd9Q3DmBgZAYntrDBijQYsxFj4r",
+	"pIAJt7KlOgOFQ3Julr1pUrDIXZ2hmoMv8/Dg/rf3v7v38P63WPuCvozpqJV26kw1ucG/oiaSa4J95HBM",
+	"6cT2DWdhKhIKMz65e1BONQ5vf39/+8AGVae8zXvBH+neWmG0Gr8ZTqLRkrmWOA/c0F8pfjG3agi+/PHA",
+	"sutGE+srxau/npyE4sntELukTu5CaTLxGNuXafsyjOAWiSt20kNecSZfSLX19vpepdA6XJ7ptmaWHp+4",
+	"zWXHDvqWHH5MqvpqgwUvYTo9uZGfbTOSocpGiXNVp3oFzfIqkY2vZ8JW82XtpFZmab0PlMQwoykPexxS",
+	"w+Ebj94Nh6yanmO2s6+Qj6otJxuH3HErzpRDHMEA6zc1pRIFTApSnX3U4rmpS9XA5Yk/cdJ1aQLiOBbZ",
+	"N9MLvETL95U1zeqRqJxYNGyN0sZPgfomXGEnL1CBd5jPwn4Kr8yY03+iZVWyOrPUY3hBhXUfU3QZfORn",
+	"xylUDM2qeDG78woSpQsP0IbV9EIjYDnV6hIGO1dSc2V1jINCJcydV5TfVLDgwO0gfHQ1g/cqK2oDBtwC",
+	"YnkuYUZTVyPo9qoAMcPGzPmCvk2Nvf9cIgw9EviKktetgOShKU3Smtg3BaLOJKSwwmZjw7465lSJU+Uu",
+	"FdcUwL3/hlqBmi+hkjcGivq42P19ER7A4ZCbi3bcLxYnwrOV+/7+fVoDH/IV1zhTf0NeKDgGo1sryISt",
+	"DzKaHNwo++qtgyDrGlbZ1AxaQLrKJ4/fubGJbqnV6g8+8D4gX2vmCoOylc9bnUrNUIlwfnU3GgZIREhs",
+	"ZyfeGa4yRnndFKJyYsRpo+RF2BDyIaFzV84jSAQca0zTWzKPePGUbJ0EX4XdFTm4UzwoTOi72VWgzQhZ",
+	"vr6+BSCZsBbj1d5s9fTyUwDi4NpdInwsTrn8N6Bs4O7i93j3TeDv4g/hwkNuSTeavyWtWOroze1gfxI/",
+	"vQKx92SYh2FiwCYJSTa5L5B2QdMWx0sywcMtF9BKwjlF4scTHA6IreBGqShOGA9uDG/FOJiS+yv3xGtY",
+	"gcuKz0wbyTgrXtA67okjvGklQHeOM7mluZOm1eV1z9ktBQcQSWl1KetPbcUfcCFZV9X1v9+1hKLZ2jkE",
+	"kW/TKdzuBWhdQmeV3nT7PNNhzc8qndbsQCL8xgpnLhD3B6zb8GnMgJ4kHlsG6mtYhIW4gZLeseMWKu+e",
+	"OHbSLQkLNznq3LlZOo9xxYWFfOnAn+CMPpa2mgrYaKUd7wzFYIZDuC0K86U5e710o+HXyVlFbSpdXv0y",
+	"aStn5kyYpWttLGxQP/wfb2Csr93Zar0aBOOKJJGERrW3OC1bRxstnMnasGm4t8otzirdf3AwDuxFwJT1",
+	"iPVEo4yjM102jdKE7IxYUhigW898Il1dzRSFHdzAjnqzlu+05gXK7O/aVm7Lz9arfi08FtmnuaNfQ2NC",
+	"U3HEg8X1fyQeK9mopiDIBCVKac9PjWzKYKlhnwetIecAxKhSvrnHKXjLmQUyXkd+YS9L9uy9uC339JNI",
+	"vZ/+bttArbhWlY0gml+wIfhwgF33xJhXSJNwANR02VRuNXr093ddBlfpzfzNH5HdT4Q2WuWc29jO3bly",
+	"52YDBvCJqmsrJDN2xDW7jFlVBiwVwlb6rFbCVmf6jtF0MDBUluVnRnx3cup6bcPQ/Csey23Tnu+nhwQv",
+	"MZcRQ04i/e0ceNy3197S2O5lIPPL7Gyyl6Yqp/0RQMdUgJJwZxJeR1L8rPbhgm/+8uQZ7eEp5AiipElm",
+	"IXimYET+99WZdOQaLpZNXXR2nZNFy6pBm1+FmbpF4KJ7MNQ9//skNkBkhlaxUyVmlcYoIBxYpTFZe17p",
+	"pVMsJulVTyFNnOzrqpze+t0LnWBvOXL6CWFJ/TXj4pruXc2TtBPHGY8e7H+yTK70vC91Q+Vra0ynmFc2",
+	"upP2Np4OXMjAbZAcXy+UfvFUPAlpkhuYZJTub5ZJArXeJWLcUBD5QwiXSNbjG5s9bVjRk2aJIsSe8Jff",
+	"N5ZDYxBPoJlXmpVwU6sAgnp5bqjyvtBGzCWGIeNb4AIAJf3e+pF4juNvn4mblyugferpN7HiU/mXf+1c",
+	"gejp6mzh5mWnUI6hT2yKWTdclr6nAg/a8yiDu7Eu+NRIj7i3H0J9YiZ/La2jQC5Q/jny7BQTLqMPijuN",
+	"fqEH+7FPCjmBdvEup+QEahqTEw729/8TP7NXUTbKR9uiz3BeWQtJ5OKIGz94GGCrPbIxTFSV0L3R08z9",
+	"jIXuX8WiFh3Tn/og5wvcAQhmdXf/oy+2CbvdbCePAf/3979/ON5iOL/JMPhSTW89mOYnWumhJSI8ZZRs",
+	"DmYt3Jomizn064KSw7Vqld8lrxGFrwdauoUqE/AjONZtwkOQPQyrveIxHdCD7d2+FHu5J56jLBGzXisr",
+	"SnOpQUCuyflMsQWVC04ePPfwjlN4uuV7WdXAmDuVC2VtjbDnkDdwSZLsuQoQe2FA2LWHzQAq7lPyfsAZ",
+	"3+JhoA56jgCx43a4SWqWJWTMWJzJXOrPHY2iecF2jgjCF+/+Av98vIuBvZvM2ZSrTbSGD7dqwfH+Etpg",
+	"yBolOFBx7IkhRvd47KW5ea9KxCJmI1rVoNmxB5zt2JnF04aKUMI+7uwPMrNJX+zi/Q2Z4p2J7f1qq6Sb",
+	"BW0uJt7g3IdSVlr7rB+4jYPJzcLymkJHgVx0iQRBWZCBhTgTBQ3v8Ejx3hvmgtV8rspKOlVD0Rt03ePT",
+	"BXOnNLF7T6whxnPZVqzAmnQmrGpgSDzI/xRWKVHMTDNVE1wq7CQTHoB0+omIFAfCsQyycZ/aQf8JCw3j",
+	"RK9KmXmudxc3s19nfwkAZEWy12NxunR07+G3Nk1eaN4DSVMJyh8Mkw2KvElevY7FJluA7N6TAK+zfO8j",
+	"DVhk1yEcLlO16TlM5De6u2W6CwERm/jEDRBnreT7DWR5FDBOI1rlKW+JB5EMAX6p0Efsjm7e05VA6id6",
+	"BFNpoEf4IojA9L7z8QSyjGjhGImKHLus7EUueAO6+pS3dQuwUnoZ+FdKmbS8njSDqYAVgD4yRFXlDtLI",
+	"Bhd4jHZoE6aPQ/eV1hkLp59Wn0TAEP9yjKM1C0UBBxr/REdAqG7nvb/eDIR0lSMyHIEP7L86pY2HPOrn",
+	"sANhxmnThH+95Gi9eT7uxbU5YZfgrDOLTUZ2wkf1N25yvS68FT3sB5EcFevHWlvh/u1HeAI5+esgNZ9q",
+	"8yvWV26U0nwG61aTi8LK1/x4ZFdgKRyHPEK4Qk1TIRgCPnLJ1zAaa8iyil8xagqoytNGOTKnzqW9yFcd",
+	"R2uuOvZjvcFr9SYBwmiUZRhmbyqfTxpm3EDTlLECaovvi0Zx0sPXAigWrDR+lmRM3EV9SU025r1qmopN",
+	"gn2WGpIIAgw+ZlxjIin1faFWGF4E4YOtn3lslLrdtu60d2FW1YzSqPT7qjF6rjQDpwNSk/XBS+EYQPqL",
+	"Nwb9CZKSVIVyc3GhVgQkTp1S7Rrp2e8/fZ0ePh/M0uNIxutztGxkxHCEzOH5UVvlXvMyDkkYDyWB1KoX",
+	"y0etRsOj7sebeqF16OuIfr1OXywtGl9wlNcMN/pSNUinETyJtNhMgjy91jdMpu4dyo1yeSlPfEnIuSW9",
+	"KgSLRJo4bcwFesIpdrG/tshUbcZNvk0u6CkNya6PA2YJGPWz3xKcV3hmS4QZ4mWiCIqEfb4OXPEKaKAp",
+	"KgagoQUklgu1YlyhUsXK9cxJ6cAgvAxxN+9rTRkSDXTYpQ4XRZzHJ6DIAfdxdIOka/G5/R3hJo1My6MK",
+	"S+fXfjh1JJVFwfOXCYlTbJpeagt/XqhVABEhHoS/mlkAPUnKzu2JZygoEtWg5GeaFDO+Yp5K7pBK+xh7",
+	"yq6hzsD5LgjUmXxQuQt589U5TiuJ+EQlUfwkG03YzEqWqrGA789ePMljDsWLkc73xF+UL+JwqkKgRREC",
+	"ngshyzKk5MLCoArSSWBPwxAoqAFR531RPqpzgy+rxlUzoPScO4iujfaxuYVoJd8+dfepQ5Y63Zfbzi2y",
+	"mUhIv90gUb6IS3QFRpFYw/igD0JagjtloRov2UQumrsB3uBDkM1zu5dAq5++sCzmZl8IAoYfTgotchUV",
+	"itvxliSq+r8BcbllPk/4dJLnQx5sxwFQlirzWUq9zFvgcedYRWNWibanKngzxz78gp3h4fd/mkrbUKyH",
+	"X57JqrZpsDOrZ01jGq5H2qrp6Z1PiU+VbpnYZuiCFuybIIinlwvF2plZ0q82+IeAhbWpTiOOoigvXTfY",
+	"L1wzjB6B70PAWg49msj3JW3dDjpcR7tqg6vjPzvDq9/8ddOa3Ce+a9K+j6CVDdeNrw1GEg1FK8eyer+2",
+	"W+dTBMImh1mVeJqdqJW0lHDHTLiT9ShLYRqx1HBcov5sdJZJ7nzDBXt7YhbtE5NdqASVGhUIp8T7pYxN",
+	"RBO0QpH4iDQ0kXVdsGEVm+B0Ec9/zM4S8Q9rMi+VaeoVkmFABAaTMO2E00MvU4XBJpaDv/IyKV+wvRba",
+	"ITwqxreq+c8fJqdNVZ6pyfxn574GBubnvovQ3OPQ+E2y3S7ZmnnXxhyMhYNEpP6z75Td4NmNehzmrmKq",
+	"SlZsCAaUtv6eSkBoTjkD+3DF5S+xOEurNTDvVQyYK8VclurOcsFBF1xTU52KcygcCAMmGZwkijACiS5B",
+	"UcDMihaX8Nq5l4+oW6EVlSwSpyTXqDJIRzx2rvnOsTo05THiSy0thwpRJVFcADQH7XEUGSXLFafSqomC",
+	"vSro0Q359ifKqwo3wlmA3ieLM/tz/WtlLDctIcEGvMU7o9emi792tad/c2YFyyZkyho8YwffkHWJvX83",
+	"vpXJvmGc937OdXKuWgj1HtuO7VxHEUUc+MZfzbE4EKYRh4nMm2DrpvA3EVAWoXbmckUn+juoQIxCxgH8",
+	"BetghbuspkoUcK3vzeWHyUJOL5SbYIkPwl0gZWlumozR4A3NkjM7bg9vzXfwqU+bh/jfkrLCZU354V9l",
+	"XgovRUS370tC6ZSjgrrPSpe9ObBK2sjS09KC39377ruH+9/1VRZsk2oWLcdviLe80Me7p16ByJ9Lv+dW",
+	"LBfCGXEw3t9PEtMqTQECYwTk4DYn/HOBdgQyheuVf4myYAl8wzTCLJ2tSuW9ugjEA+s3FtoDmwRKSkCu",
+	"0CnkWzyXNkA2euXBGi62WqDdpYChwku9p/YxLsRtn1n7mQ4t3Y92ywWZj/rwu/2rPske83QeMxy/rgPN",
+	"dGuHnGUppmY+l5qF6ybJXGvUol5xTpUv8LUIL4Kgjk9M8JQWbUwHqK2MrqUH/k3MbZfirb+PcSmxzyem",
+	"aVRN9oGn0sn1kdTSOa+qUCYciQLcx71WH5qCWPDcL5Yw9qWufl4ieiTW1yL8nhUoDOMo/XMTDHvnFZ2F",
+	"tBj3CjyNZgtHEYQixrzg1Qtof5TrW7hqrszSFTiKsHpeZjCzWV1pHm/lONlvlpiZ8fRly/MfK12+DTXU",
+	"bolF+Q4+MYeCovmrfsYEm/6lM57btkf+YFoFSygrne17eBDF7wttJvzMqWps8YeAWuWJlSBDKbEKs2GY",
+	"Ps9lwKcusfA5AhTc/0TzIn4DY5BNQ0OgQ0BTwp8B7fMkntYgwjdLnc5wb62GITpt+FeK75RVLMeHbX+J",
+	"fH6XHGVynCZdd5OWG+UwB2VTkOJT/N5fAPR8J90ESU5IzrlegzyMlId2QW0c/K+aVfmYWejurR/YFqvJ",
+	"EZM42pjSxO+9TwYx8O5W2R8tAy1Kr24Vy5DQJqZFLBFtHo/FqRL7X0UtJprtOrFd5ThuSn7NRgRQFBDa",
+	"Sc8lUT2W5lwbDUDTo+MTDZfBK8pmxsplsSP76TpfaGdRTYfSKte/vC4exqdAuUAPVNmyVPQaDH419rgs",
+	"ZGaXqhIEi+tcPlfEtWjdCdtRcdLgmYU8U2kcIk4BbHPwg1AR9OZ+MK150Fy4LcTp0vq4BGtE5Tz0jD03",
+	"DZjlIWbz7Jxquie1+GAdoBfsLuLEy/WF5YqXDLFLQrUqkxIdUxVj/UIPfJrTwg0LmUf3rGw43f1IOPnb",
+	"y9+bdgnXKAKEa2sae/d/30XnPUTbwyL9+PblWEBVTiWK/13gk//r8DG7Jf7Df3Gv2Hr5ZWpPjf5jNP6c",
+	"6DpcZHa9Thglh7J6RhKEa5YagUnIhVXZ5AY8XTngzftBb4Lu8D7xTfStDslb+Ex+iYDDPkwLdD387v69",
+	"B/cfPEiqdO1nqnR9CglhG2LQ4gtmpethZOtyZlLA2+/jZ2OQ4IMYhPSDT4b8KAb6IY+lsSpUn/ZVEzNx",
+	"EU8QqIsFZ1gkVQpILUoDeLKcCMd4m3S3rBV01J8pgaWEv5xyUA2viCcZWqGrFH/y02PIRnL9ep0nxsnh",
+	"7sRE1Q4GSgeaiUsxMHo3rBW3vuQiLUk0zFLTBUfYTz6dAeeXCXJplHQKJntLtiFoGmo2f+oaPzilDcSX",
+	"Mrsb63BLWFiCUsNejGBowXt8rrRLNAUzX1S12vs6bOFESJjcU6udzlHgmVsCVNaiO2Dt0EObDau4ZZo+",
+	"+RzWTu53SMDCb/S9mem/XWohk2GhlmExmkZUetEqQJHQ8NDKIpk4BqbxppJ1P5G/Re6txVJbCQZNeMlj",
+	"CQVhB90HVJmvXZ8TfrCoTHGSUOcamZq5v3MKFKgLmqslm+iccTyhs+dvX7+Cqs5Lq9B6Rl4KX5kIjBvd",
+	"aj/CGUICRSMpgbZE1NDvBM7couHVA4VS3ZICwSmLcZCJ6A6rtHVKln72lF3kh92oqWnKVAI0HGGxUE1l",
+	"ytTw2JkOLVOYisAW2ZKjZDM9x2pL562V0UbIskzxxuLFjPmscDsvda0sV+V2jZJzMQVZzHYHkOFXzeq2",
+	"2RWS3efgV9DxZobFCx0wFAIZUBwhbkBp9G9X9g1f2SfNiu9rOGM11hht5GxG9nKj1w/ZZp7YUZp2Yovb",
+	"awC+JeS/lD7OZUzkwRr8JelBCG1FsVtH9CRGrcuMCpVUN/S28d/f3//+D72OBzqmg0M1SdS8wWDMIWHW",
+	"dHik9VP61WK54fSuInP2GPfbrN3XT0rAsjEeqGVtIOaVN+Z/UbSy/6lVq6/CyH4l2skmGA7nTxdqsRtn",
+	"8ikvPZzpzfKTktoCY2vgxf/v70d3/lve+df+ne8n75K/9x7deffL/vjg8NuPvxuNP1VQ+W6Whv3fLA2f",
+	"V2z5hJk1ZJowDUZtyOk1rRScTQN241lV15tklojs6Z+mCK6wD6KgHMEiqc1QOSsWxlaEi+TBm6LLC/T7",
+	"OYThRI5TuQGy0LrtD4HAH/t5fBVSDdevXFtWDBLGwPqv4+6htRcyzADP58w0Z4qSRIOvUmnKjb5h4QYM",
+	"yve9QTlZWq2yssyXRyU3x0/D3HqYqd+iva8seIBl1nBGMHbgKuLOxgJzJoTSQdPfWDTnXBScm2e9+SZr",
+	"sJFsrfEgOf4d5FwX1WIBbA4TEwF8o7KesyXeeDltjMWo5Ebac3/J1cZyBxRc3COcLRpTLqeqJCmspQH7",
+	"SDQY95mGjURefLoKCGrQEg2f4xdcugrTRhHCrUhJSCzk0qIJjnKTYam+4Wn53CAYp6ZqrLMlMAa4GggX",
+	"Ij2uKfzPBl+Rf7asLLidyjGf8/Y2EYwg3R4cINHhsGPOTs9buODO2mjhQmr5IpjIzQueflpvkBiGiZ+H",
+	"n5x7ZcDd/82TGMkF4O1fOxq7mhBRv1Fk5F0aVviHnr1OQEDW2X/MY7jNTCGKuaCeNvn9+YUvyfNvw/Ls",
+	"pg34uW83XfawZ097DUG0VSVt5NIDrFMH3r0fv4Emes0GfYZL2ppdOC919snFfJ7jv5P50vq9ubaMn7KT",
+	"Us0qXdHtPgu9jGNS1CVhBtoAkkDxSPApkiOLTUvbG7P85VHWLfG1zTzt67J6XonksnbP5MxCQRvbCXhq",
+	"lXlaY4GVE7UEuEgZA3FXC1+XrcsVx8Q1M7ZSpHVmm1TpbUhMFIeR8GZnDaufmri/VONq6yB8Divr7ifx",
+	"3x1PKGP13HTqY9rZ/YPv79/bv79N/FFuudgq1xIEra8Lx2U8xuzrV6j0u3O1QttmaYQ14XBOG1Uq7SBm",
+	"JH/tYP+3mYWCHfRjtC4Xn0lq9fYdWlUfmKLCPV41YtEYR/VSroKsCZaBCTCWfr3FF4WwazUREF2BqmfM",
+	"TCNOl1WNWVAz08x7opGPK31xgt3d5naGTnq2FCf8ucFRcRCwjLAHV9BJ8K1ByiY8eQ1Vc5w6wblkrY4V",
+	"YvfEicHykBikyYWEoE/yQxlhlaJSY0qWolbOqcaOUcxkDEBgFAar+jQsiPoOxUWlS7Zf9RPUrRPTRjUX",
+	"BvBFKbk7k9Om8PYWjh9CpaiSaikSN0CcuBRrLYS9f9q4dtimWwqqg6Y/R1w7TmkD1f0qgVZCcLmlDb0C",
+	"U9wSXP6EGE4o0c+sb+zh7KUVM9nAPwtjbXVaBx0FPBNTDFSESvhN5ZwvCgofFPvUAMioAPouKGRUOgJb",
+	"FsqXOCPmSFUlPLIgni/QqjSNq+qJdf9i6PyGr+srxLp/sYlrDJnHHp9Y0G4Xcs6ETxJxb7dB/pU8Z425",
+	"5Ap6VJS2fdl6PM3FsjlTBbt84DEad1BxgU9DjxxsjjVsxWYrZ7RqeiHA2zSh4StZNInohyvmyB0/tTUT",
+	"ZvdvZcvclUP3WDKHlNoBLfCLIoL9T33Nfy3Wxt2JImtrTJmYj6Tk+goNMqMEG1iryyCnUskCIKiAqIUP",
+	"g2/UX7kx+Aohy8fe2Q1t/fj2JTvbqSk41DcTuPkp6fdLtS1+ThHjaxWlP7Md8UpiOEaMDLRO0LPXsk/A",
+	"w4jX7RvjkLr3SSYdqKzaJK4yPN74vLjEjs7NnKsIh3BZWrESuAjWwSoRWGOp5XtZ1aDk9lkleAGGY1Zt",
+	"hf9war4o9sRrXwWSh+6oFO3UNCWVeTS+PpkHNhmz+NWgqMZRfznUCwzwgeP/hUJg0aJutMXQsvdYY74C",
+	"tAsb6MYfOE9J7wbBUySF8fotOkQ4nmZuE60AdQKiacSqqOXCJt/MIvg+jimhVLjkD/b3444Oc/Lhw8nB",
+	"5jhqjNDDYMJ6xQF5KoJ7VYhabBoMmzpVSgtZmoVT5X8KE5CEu3jhD/bv9ZqisO/bUtKx8c9ijqJpbTx6",
+	"v3KTlN/YnsO57T4coLunlNtJVvSBpBt84pXbnNIYKHO32uM0pAkMPgPLRE3bWJ84vWIThgP1/y2znUqf",
+	"jTt5EBE+uq9gs1pMkoC9DCoTs8UBxYLvb2SN60r8v7lgGFV+WiDYuXTPdjwSA7MWHuzfY6KP8s43NhHT",
+	"2uXo8kaDG6D425dpBjHVr8UAsIVJDpdgsqmXa7kF0TgQtfiVUB+mSpXBOkDADyAY4F8RbHteObduEUgk",
+	"iBvS/XvIcIP2z1ufFv5Z1FK7G7UI3Hn3y8H44f2MCQD25szc4S9p/D/gcbg128COks3+b5LN57IQhIsg",
+	"MRWQh9/f/NcWku6qDwvTuK0mBNBdEPsFHGttjMA1uMexMHWprCOAmTHXKoHTFtLw4OrX6hIeChoQjQRK",
+	"Z0sdaojxl5SsQ5A5LRWBdImzJTgIRS2tE4TqX733JWQjQE3imQHuUlkhT1GBBflJujY8wVTapMZhuBWJ",
+	"w4lGzU3L6hGrHfGICcddevSfeZgRbyn8XhvrYhsOqxTIuQQeR+iu8DyVHxfF/7tDO3znpbGuCFDJOGcz",
+	"m9nEEjuvrA1QRWvv/0kubHwf90gc7nMbmHRFCNbJZADMukbLbkC5tgp4LGv/COqeiRl4hq/fkDg87HFS",
+	"end4AaGSdnge3Xc7PE/rmhHoC+CedcG0CkejoJV65Qv2LFSD5Lwniql9X6RUberlXFtRUOvFmMpd4L9c",
+	"CqSgYLZJVcIHPpuMXKv01IByUHi08sqKwqkPjjyUWHDv4f2CKwmeVlo2K3+898SJ+uC8r94uGiVLe66U",
+	"Y3AhRKNC84Np5sta+qojNWN3y4WxrjGL814DGbwoXV73GOGijcYjpZdzYHv+89S+B9a3frvCg3feywYa",
+	"Txjlc+zk/x6//uHlaNz67snx30bvdjWxmalT7g5teftG5Nk8GtEyZpwA2etwVtW/VcYjrchcUgnfFmIb",
+	"JWBsFIIH4dLK+lKu7HVLPeRu1p3RvBHBhM2ApMXThXcoGFkNJk2AanCQDEN7w7eRL2+G+ZbYURvqG96Y",
+	"L9xqG+b3E6NdpZdc9K8goOki3KwYwkBmxsgEOdih0MBb6MblCoCG2w27OKZCPwWzzcrzKniVmSjhbXsk",
+	"Byjso5wooMRGQTd8DbVNpRMFITr41/bEqyCxoAsCKwVBqXqnmveSEjmhd4Z4QCjCYNgPZerJHMroewcP",
+	"Q71V2BXa+mAipUFFVL7nywZXxmhlY9kTEowe+O0NUooGnol6eYHmXCyrutEF0o9//m9+yf6EZm5nxJSp",
+	"l2rjHZ+8fXb0avLi6aPXz58fPzspoi8IaDnSmNcTUcyKyPYswi4aM1VANnviheNknUWjpqpUeqoINzpe",
+	"0bC7Wiku/U9F3Qppp0VONkQDuTeoYw1Q0gJ8hk2FCfseHh9f6VA9dXiqzipyATa9F66fbZ9H6mD/8H4W",
+	"i74j0MBcWkXDWA/w68b6AB5reLXwhgNlXd/YcJl6ZAFpp4kkQJ+g3Z0Egdc4xucwtCAI/KAuw3fvPu6E",
+	"pT8cnv9Xh7q/Nqc/m0tELSUcU2Z6MS8t9ZdqoxXWO2ReiAcqf1h6pgUd5Oezn8xlwBy+iHItLab+FVYY",
+	"+LQi4l+BFG5HPrxi3YJc7a+OfIghoRtwi9HEwJaXVLyjcA22OEjNinvLB+QvOwKTQVuuv35IsllScpN/",
+	"N2NLbc7UjRn1b8uIiaP8PFZM7Hpb6WUrLlWj2FhU/jrrKr3tWMLYkL/l5A2G/IBfrKoxmBrbIbofvcud",
+	"KIvyeH+GXfW+8uY9hhnCYqTq56WsgzJg12ufTs1Su7Hgi2Ms+DbB5yQUqqUyUpiq5ZuJcGPo6uCADu6W",
+	"rybr7aKgSdq2S+Ib66UnOreXiSBlUX/6lzFzUemxr5eaRpGgiiZJwVMNd/uf0Xfch/EtkVxl2eImGOQk",
+	"S5/IoTqjwZjPS9mUdL2zfhS0mg3+wmPar990lm5wQmnQXQa+J1FpIQXYqWLB3BC2NjfONHscsnakhWwa",
+	"uRKqJjTKyvrsGVEQEf794F0xJnL2EF0H0FClffkYJGko/U0kZBdqWskaXG+NnDoEpoqtVlqUZgnBTD8v",
+	"DYqjP3n9d1apuizGaaFfUTmr6hkDvLMoyy5AsGcgHfrSvkLyAzRaS5qZdPwt2DmbpUKDwAFrFHgp4zf7",
+	"0GrbahmIGE2TxVMU4kpOgS8YFFLRiqPocLyQzcWiXoK3wzXVFBqonKVAN0JQi49wlQM/VBfqn8PBHjMs",
+	"Q1pVFRYXN7aUq8StwdhtvcXEVF1eU0fD24nZV1QmAu9DKvKfYMoSLCZ1WvByXtV1lZztvEJZadcTPXK4",
+	"n8rjh/v40YvkB0PUiqPamsCfZfBECGL/yIWQFZtZcD1VVswB0JKq2QN3MxzQljI0OiScgmms0n3zo2a6",
+	"W0FT+G7LdG5fb2C22ptnD7/+pjeA8HJ0dtaoM3K16uVcNRgbrGou+QWn93MoDyTbJCWm+2WaYzQH+0Sw",
+	"9BUgf/Z2Kiq37EueM3ZEGr5LX0F5dniQC/qKo1aLYr60vgAIhXWGOy14HsFDpXMF02GUx60ZbQnSwABs",
+	"Ska0XCO6snGcvcHV3uk12ly0dSujxP7bC9oqgAK3GFbc3MQibmEQZMCmHSIYgJDGD0NSHxzdwonHrfgj",
+	"X8TwK/py5WKhZAMQv4QmUvmCMJsKOf+8+2y2CEIaDSm3UNPyVnlsi4ozTPY1u3PQL5A+/OtUAOlst2fa",
+	"UyhycFQa8D+ntNTODopM4WdTAA2QSGUK4LKk2sY5H8oJd3WLVENdbEqq4Dl8SRAXLqxL2E3+5t1VsyJ2",
+	"yWiwylpEbF9akPhPJbpAvNaZguu6sH7foANmVn1YS3IY7+/vx0UekufAD6MpuhUnK0NcbGkudV9+Aq3V",
+	"LeUnUOOfIz+Bp7WRin/d+QnOb+ygU5GE3tGL9u4v9MfGDIWnlZ16BI0WeXvkr0ClyN0uq9pbrkpOFKic",
+	"9UfIjmOBX35ErpLo3rEo1ftqipgCDTQznSpLuXjEQk9lX0qSPxFJspG3G6GjLRl8X7pEOCi7mYGo0d7g",
+	"8cM8A/LLx8Y2aoTtXrjrYw67T5IRKeAB1xWCpjioIUltomA/tPJSgKZ0hJnXmwLB/f6WAtGXAuE3RscV",
+	"3fHEbQF0DV0E9NZEZICPPQLDn5S7HYLd/xws+ivJdtiN5W5JbjhiHX9rdsJLc4mZukISbYgyYcraMC/J",
+	"ZiL0kUh/JkLkkTETQU7nymtj7UQElwoX21MR5J1/vfs7JSPceffL4fjewdZcBJrB7eYi7CrF7P8mxXy+",
+	"XARml6bhRJyEZ15FFjKLu3wXD8IvSMUe/OK8OjsPRls4REYrttXviSf+abSW0COVFf9SjcG7no88izRS",
+	"X2BhjpUosG4IBExjADbEQpeNWSygnlRlxXTZNEqnwXsH+6RYeEELY7YJrvFIrzge0nfAYZfylLWLGNdZ",
+	"Z7B4TsyCp7GNjZyc+5nDkKA3cbpCtcUrRxFfKoT9AwesfO45YX7l7T6nq5bhZ9OpovE+hwwuNcgC5Mxi",
+	"NNhQdJtXpl/pHoYQTKZtqsOAtl+nWSfip5pFOHynKyGZ0loouJVKjvwuNh6zuMu+lD4eQAfUsVtGWVfN",
+	"ZXBehvrifIdG/7iH/EB2wfmKUov9vYP/5R/2dYnAIHqqQtJM7hyeeH9P5xgOOC4xWjHJ4vUhi8lXGM+3",
+	"Hrj4VR2ix0u74qXqu1jxVwA2tVXIEPuVHyA/1+A0vL5pdPORaV2b51Vdilq9VzXHxOHLa1ZGvAhdozBD",
+	"zqLeb2bRaOD3reUPIpWfFCa+GesVJRx4P+vRer4BeYtiuXysOVbNKOmAcgJgdCGGrS+FYO2cPm7MpVV9",
+	"R3WdFjlTyrODhcSrHZdqT7yeV1gEcmaawAXpp55bcqm7cco34SH5ojwfuLQvkZS2+T2I4L4KQCAiG7/J",
+	"IEI1St3IKW0wNmaoeIt4XN9YRAx9D+Zt1YDAgcFUFmxNXtyAEA1K2AHzlJgrqWMlPjZ3ayMWjTmt1ZxC",
+	"OrA1dvvZGH0yr/TSKTIJVjb8fA4n0lnKnUW3rgfcxSAKLw0g8FeQLrGLMcEC2HMYhNEKsXxDJJw2aVYi",
+	"dssCatX4CJNKQ/AQCJB2jzvqyXw58et7myTv++i5z2iXPqePhkaQ0qsfMlLsuYKsLm8cGEawdxfSukFU",
+	"S50nMHBYWnXs62QyvT7zEPZUHsb6vKf9fd9AmmRj8UIo5cpGyxyJnFacV9DCyluiQ0XmRv2TwhyqmSj8",
+	"Q0pjeUa8M8xslieiN7JFSBsvDZp5DKJMZ48T9werk6qxJVgKZp0PJTo8uP/t/e/uPbz/7WeMKWqt0JBj",
+	"8Ovy+uAhgwOx7aRtOlloSh50og73RS2bM6Drs8YsFyRdnUMocBOLgbCBQfyRfvgjReoRuwzFT+HFlld+",
+	"zMo+y3SmWfMDeTPKYnlaV/ZcNeMkPVNGWGvfRyiBTj1i/C9DzdEQf4KrxC4QuMKS/Ddm30qJ0dglRV/X",
+	"KyHnmCl0rsQfaeZ/TPIh44+dpYBVmCtpl02IecXsBg5G5rPns0P1mU+LRXaE/AWvNG++yZr7f8Td29Xa",
+	"f/vqFo2r50giyXnGSiXDft1qlj826MKEiZeVvWDag92fq7lpVsnx7RTv2UGyS2r5DTrUyfM3Xor0b8lY",
+	"bpHWYjebYliSiX5JcSzvW2u0G8Zu8u7V65K2ieBK2PxxA3ZxKsVOPzlOfzLffye0/vfpPt1q9dHYU6wc",
+	"xbkdTaxA6kVxWdWgU+GroYhk7rb7cgntNrjZdk72dTnKr0x+vZVIY4ubqpG+cNbXLMUwcdQGWxgG7rxB",
+	"cBGglqM3LzZUN7npaqRxBvmKpJ+L4r/U6gFxPT6HZ/4KZ/M3D/1aPYEr8gFsWE2XTeVWSP/JPo4e/f0d",
+	"GKLx0R+tavwXtTmr6Nd34xGVquuzuWNAnfYJI/hsSWJvaabLOdv1l009ejS6KxfVXZjOZaXP7r4/QGWK",
+	"p9Jt+w0prIh3jGB0umTzESxJpdIAyAhp2lWQ9+Lh9W6s8VZkVA+hFiqySk37sMIOFo05a+ScvkfLT9KL",
+	"zyjK5LhRBCbVD//90ZOXf2jHaMaozNgavZNp7MnmNKC04mSMlwcznEubDy7y9cEmhjCsUSi18MlMYNF2",
+	"TmnPKP36BovSWmvHf33J88YkrNZ20aAinCPV3HQmQhauqEhc0tXbZb6fV2xUzBsfkwb+TAbFUT6bEi/A",
+	"ZN1wHVvLRmrm+ts/qVNxbgyUtTxtqjKQJFW6pBmVqq5gFWjirMhGwEiG9V9Zp+atvfKWmiw5LK0zc9X4",
+	"8BhPuTgHpHsu/sN5lairUEYldJfuIgf7ZDYx1LOEM1AvzypNK8NkgsAIHtBXOrjBXTVP1+31e9U0VZnd",
+	"updmesHnG9OcrC+eSosWzhwILILDPR11V+mzVAFPOsRGs53B4J25UJoy0ZAB8jFEN8opupDabZ1VOtPW",
+	"UXx1DFIQZFqnxAPcuHOkMae4h/Ywz1DU5syTi682cXluwupenkuXNgnvIC/9cAdYpdF3Wnf5rtfpg4FP",
+	"v1Lu3NBVdzjgqjsx5pXUcOhGD4aM6IV2qtGyphfuDbp8fzCXeJWmpboP9u9/9+Dbh/5Ls1Da//Lw3nf3",
+	"P/7/BwA=",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

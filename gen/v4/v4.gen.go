@@ -23,7 +23,10 @@ type AccessRule struct {
 	Action string `json:"action,omitempty"`
 
 	// Result In the response to a new rule: `ok`, or why it was not added.
-	Result   string `json:"result,omitempty"`
+	Result string `json:"result,omitempty"`
+
+	// Retain An extension of Lacewing: `false` in a rule that allows publishing excludes retained messages. A new rule keeps the `false` of a stored rule for its topic.
+	Retain   *bool  `json:"retain,omitempty"`
 	Topic    string `json:"topic,omitempty"`
 	Username string `json:"username,omitempty"`
 }

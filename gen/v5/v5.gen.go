@@ -26,7 +26,7 @@ type AccessRule struct {
 	// Qos Only `[0, 1, 2]` is accepted.
 	Qos *[]int `json:"qos,omitempty"`
 
-	// Retain Only `all` is accepted.
+	// Retain `all`, or `false` for an allow rule that excludes retained messages. If it is absent, a stored rule for the topic keeps its `false`.
 	Retain any `json:"retain,omitempty"`
 
 	// Topic A topic filter, which may have placeholders such as `${username}`. After `eq `, it is compared as text.

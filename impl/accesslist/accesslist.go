@@ -1,6 +1,6 @@
-// Package accesslist enforces the access rules of users: one list for each username, and one for all clients. The lists are
-// rows of the replicated metadata. A [Chain] reads them from there, so a write has nothing to rebuild, and compiles each
-// list when a client first needs it. A [Follower] applies changes to the clients that already have access.
+// Package accesslist enforces the access rules of users: one list for each username, the groups that it is a member of, and one list for
+// all clients. Lists and groups are rows of the replicated metadata. A [Chain] reads them from there, so a write has nothing to rebuild, and
+// compiles each when a client first needs it. A [Follower] and a [GroupFollower] apply changes to the clients that already have access.
 package accesslist
 
 import (
@@ -22,12 +22,15 @@ func Compile(rules []raftstore.AccessRule) (*acl.Rules, error) {
 	for i, r := range rules {
 		u := acl.Rule{Deny: r.Permission == "deny", Publish: r.Action == "publish" || r.Action == "all", Subscribe: r.Action == "subscribe" || r.Action == "all"}
 		u.Topic, u.Equal = strings.CutPrefix(r.Topic, "eq ")
+		u.ExceptRetained = r.NoRetain
 		var err error
 		switch {
 		case !u.Deny && r.Permission != "allow":
 			err = fmt.Errorf("the permission must be allow or deny, not %.40q", r.Permission)
 		case !u.Publish && !u.Subscribe:
 			err = fmt.Errorf("the action must be publish, subscribe or all, not %.40q", r.Action)
+		case r.NoRetain && (u.Deny || !u.Publish):
+			err = errors.New("only an allow rule with the action publish or all can exclude retained messages")
 		case u.Topic == "": // it would match every topic
 			err = errors.New("the topic is empty")
 		default:
@@ -68,10 +71,11 @@ func Describe(username string) string {
 	return fmt.Sprintf("the list of user %.100q", username)
 }
 
-// Chain is an authorizer that checks a client's own list, the list for all clients, and then Next.
+// Chain is an authorizer that checks a client's own list, its groups, the list for all clients, and then Next.
 type Chain struct {
 	View     raftstore.View
-	Disabled bool                  // the lists are skipped
+	Disabled bool // the lists and the groups are skipped
+	Now      Clock
 	Trial    *raftstore.AccessList // if not nil, it takes the place of the stored list with its username
 	Next     *acl.Rules
 	Style    Style
@@ -117,10 +121,21 @@ func (c Chain) list(username string) *raftstore.AccessList {
 	return c.View.AccessList(username)
 }
 
-// decide returns the first verdict that check gives for a list of the client, and that list.
-func (c Chain) decide(client *engine.ClientInfo, check func(*acl.Rules) engine.Verdict) (engine.Verdict, *raftstore.AccessList) {
-	if c.Disabled || c.Trial == nil && !c.View.HasAccessLists() {
-		return engine.Ignore, nil
+// hasRules reports whether any list or group is checked.
+func (c Chain) hasRules() bool {
+	return !c.Disabled && (c.Trial != nil || c.View.HasAccessLists() || c.View.HasGroups())
+}
+
+// An origin is the list or the group that has decided a request. It is zero for Next.
+type origin struct {
+	list  *raftstore.AccessList
+	group *raftstore.Group
+}
+
+// decide returns the first verdict that check gives for a list or a group of the client, and where that is from.
+func (c Chain) decide(client *engine.ClientInfo, check func(*acl.Rules) engine.Verdict) (engine.Verdict, origin) {
+	if !c.hasRules() {
+		return engine.Ignore, origin{}
 	}
 	verdictOf := func(l *raftstore.AccessList) engine.Verdict {
 		if l == nil {
@@ -131,23 +146,31 @@ func (c Chain) decide(client *engine.ClientInfo, check func(*acl.Rules) engine.V
 	if client.Username != "" {
 		own := c.list(client.Username)
 		if v := verdictOf(own); v != engine.Ignore {
-			return v, own
+			return v, origin{list: own}
 		}
 		// An authenticator that ignores case must not let a client escape its deny rules by another spelling.
 		if client.FoldUsername {
 			for _, l := range c.View.AccessListsFolded(client.Username) {
 				if verdictOf(c.list(l.Username)) == engine.Deny {
-					return engine.Deny, c.list(l.Username)
+					return engine.Deny, origin{list: c.list(l.Username)}
 				}
 			}
 		}
+		v, from := engine.Ignore, origin{}
+		c.eachGroupOf(client.Username, func(g *raftstore.Group) bool {
+			v, from.group = check(compiledGroup(g)), g
+			return v == engine.Ignore
+		})
+		if v != engine.Ignore {
+			return v, from
+		}
 	}
 	common := c.list(raftstore.AllClients)
-	return verdictOf(common), common
+	return verdictOf(common), origin{list: common}
 }
 
-// check returns the verdict, and the list that has decided, or nil.
-func (c Chain) check(client *engine.ClientInfo, q engine.AccessRequest) (engine.Verdict, *raftstore.AccessList) {
+// check returns the verdict, and where it is from.
+func (c Chain) check(client *engine.ClientInfo, q engine.AccessRequest) (engine.Verdict, origin) {
 	verdictOf := func(r *acl.Rules) engine.Verdict {
 		if r = c.Style.forTopic(r, q.Name); q.Options == 0 {
 			return r.Authorize(client, q.Action, q.Name)
@@ -160,14 +183,14 @@ func (c Chain) check(client *engine.ClientInfo, q engine.AccessRequest) (engine.
 
 // decideWithNext is decide, followed by next. Next never allows what a list denies, although EMQX lets a file that comes first do that: a
 // file that ends with {allow, all} would end the restrictions of all users.
-func (c Chain) decideWithNext(client *engine.ClientInfo, check func(*acl.Rules) engine.Verdict, next func() engine.Verdict) (engine.Verdict, *raftstore.AccessList) {
+func (c Chain) decideWithNext(client *engine.ClientInfo, check func(*acl.Rules) engine.Verdict, next func() engine.Verdict) (engine.Verdict, origin) {
 	if c.Style.NextCanDeny && next() == engine.Deny {
-		return engine.Deny, nil
+		return engine.Deny, origin{}
 	}
-	if v, l := c.decide(client, check); v != engine.Ignore {
-		return v, l
+	if v, from := c.decide(client, check); v != engine.Ignore {
+		return v, from
 	}
-	return next(), nil
+	return next(), origin{}
 }
 
 // Authorize implements engine.Authorizer.
@@ -176,8 +199,13 @@ func (c Chain) Authorize(client *engine.ClientInfo, action engine.Action, topic 
 	return v
 }
 
-// OptionDependent implements engine.OptionAware. Only Next can have such conditions.
-func (c Chain) OptionDependent() bool { return c.Next.OptionDependent() }
+// OptionDependent implements engine.OptionAware.
+func (c Chain) OptionDependent() bool {
+	return c.Next.OptionDependent() || c.View.HasRuleConditions() || c.Trial != nil && compiled(c.Trial).OptionDependent()
+}
+
+// IsCheap implements engine.Cheap. A list is short, so it does not count.
+func (c Chain) IsCheap() bool { return c.Next.IsCheap() && !c.View.HasUserInManyGroups() }
 
 // AuthorizeWith implements engine.OptionAware.
 func (c Chain) AuthorizeWith(client *engine.ClientInfo, action engine.Action, topic string, qos packet.QoS, retain bool) engine.Verdict {
@@ -197,7 +225,7 @@ func (c Chain) AppendRules(rules []engine.TopicRule, client *engine.ClientInfo) 
 	if c.Style.NextCanDeny {
 		rules = styled(c.Next).AppendDenials(rules, client)
 	}
-	if !c.Disabled && (c.Trial != nil || c.View.HasAccessLists()) {
+	if c.hasRules() {
 		if client.Username != "" {
 			rules = listed(client.Username).AppendRules(rules, client)
 			if client.FoldUsername {
@@ -205,6 +233,10 @@ func (c Chain) AppendRules(rules []engine.TopicRule, client *engine.ClientInfo) 
 					rules = listed(l.Username).AppendDenials(rules, client)
 				}
 			}
+			c.eachGroupOf(client.Username, func(g *raftstore.Group) bool {
+				rules = styled(compiledGroup(g)).AppendRules(rules, client)
+				return true
+			})
 		}
 		rules = listed(raftstore.AllClients).AppendRules(rules, client)
 	}
@@ -216,7 +248,8 @@ func (c Chain) DecidesReplay() bool { return true }
 
 // Confines implements engine.AllowList. As with deny rules, another spelling of a username does not escape its list.
 func (c Chain) Confines(client *engine.ClientInfo) bool {
-	if c.Next.HasAllowRule() {
+	isMember := !c.Disabled && len(c.View.MembershipsOf(client.Username)) > 0 // even if the membership has expired
+	if isMember || c.Next.HasAllowRule() {
 		return true
 	}
 	v, _ := c.decide(client, func(r *acl.Rules) engine.Verdict {
@@ -230,21 +263,33 @@ func (c Chain) Confines(client *engine.ClientInfo) bool {
 
 // RuleFor implements engine.RuleNamer.
 func (c Chain) RuleFor(client *engine.ClientInfo, q engine.AccessRequest) string {
-	_, l := c.check(client, q)
+	_, from := c.check(client, q)
+	first := func(rules *acl.Rules) int { return c.Style.forTopic(rules, q.Name).FirstFor(client, q) }
+	if g := from.group; g != nil {
+		return fmt.Sprintf("%s: %.200s", DescribeGroup(g.Name), g.Rules[first(compiledGroup(g))])
+	}
+	l := from.list
 	if l == nil {
 		return c.Style.forTopic(c.Next, q.Name).RuleFor(client, q)
 	}
 	if _, err := Compile(l.Rules); err != nil {
 		return fmt.Sprintf("%s, which this release cannot read: %v", Describe(l.Username), err)
 	}
-	i := c.Style.forTopic(compiled(l), q.Name).First(client, q.Action, q.Name)
-	r := l.Rules[i]
-	return fmt.Sprintf("%s, rule %d: %s %s %.200s", Describe(l.Username), i+1, r.Permission, r.Action, r.Topic)
+	i := first(compiled(l))
+	return fmt.Sprintf("%s, rule %d: %.220s", Describe(l.Username), i+1, l.Rules[i])
+}
+
+// GroupFor returns the name of the group that allows a request, or "".
+func (c Chain) GroupFor(client *engine.ClientInfo, q engine.AccessRequest) string {
+	if _, from := c.check(client, q); from.group != nil {
+		return from.group.Name
+	}
+	return ""
 }
 
 // Needs implements engine.FactDependent.
 func (c Chain) Needs(client *engine.ClientInfo, action engine.Action, topic string, missing engine.Facts, verdict engine.Verdict) (needed engine.Facts) {
-	if !c.Disabled && c.View.HasAccessLists() {
+	if c.hasRules() {
 		needed = missing & engine.FactUsername
 	}
 	check := func(r *acl.Rules) engine.Verdict {
@@ -288,17 +333,27 @@ func (c Chain) GrantsByName(chosen engine.Names) bool {
 		found = grants(l)
 		return !found
 	})
+	c.View.EachGroup(func(g *raftstore.Group) bool {
+		found = found || grants(&raftstore.AccessList{Username: g.Name, Rules: g.Rules}) // like a list, it applies by username
+		return !found
+	})
 	return found
 }
 
 // AllowedFilters is [acl.AllowedFilters] for all rules of the chain.
 func (c Chain) AllowedFilters(client *engine.ClientInfo) (own, shared []string) {
 	own, shared = acl.AllowedFilters(c.Next, client)
-	for _, name := range []string{client.Username, raftstore.AllClients} {
-		if l := c.list(name); l != nil && !c.Disabled {
-			moreOwn, moreShared := acl.AllowedFilters(compiled(l), client)
-			own, shared = append(own, moreOwn...), append(shared, moreShared...)
-		}
+	add := func(rules *acl.Rules) {
+		moreOwn, moreShared := acl.AllowedFilters(rules, client)
+		own, shared = append(own, moreOwn...), append(shared, moreShared...)
+	}
+	if !c.Disabled {
+		add(c.ownRules(client.Username))
+		c.eachGroupOf(client.Username, func(g *raftstore.Group) bool {
+			add(compiledGroup(g))
+			return true
+		})
+		add(c.ownRules(raftstore.AllClients))
 	}
 	return own, shared
 }

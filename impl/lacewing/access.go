@@ -219,7 +219,11 @@ func (h *handlers) SetPluginLoaded(ctx context.Context, r api.SetPluginLoadedReq
 // TestLogin implements test_login. The schemas are those of the node API, whose types the service uses.
 func (h *handlers) TestLogin(ctx context.Context, r api.TestLoginRequestObject) (api.TestLoginResponseObject, error) {
 	var out api.TestLogin200JSONResponse
-	text, err := json.Marshal(access.LoginTrial{Cluster: h.admin.Cluster}.Run(ctx, nodeapi.LoginTest(*r.Body)))
+	trial, in := access.LoginTrial{Cluster: h.admin.Cluster}, nodeapi.LoginTest(*r.Body)
+	if err := trial.Admit(ctx, in); err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(trial.Run(ctx, in))
 	if err == nil {
 		err = json.Unmarshal(text, &out)
 	}

@@ -44,3 +44,30 @@ func (h *handlers) PutCommonAccess(ctx context.Context, r api.PutCommonAccessReq
 	applied, err := h.admin.Lists.ReplaceCommon(ctx, r.Body.Rules, r.Body.Unconfine)
 	return api.PutCommonAccess200JSONResponse(applied), err
 }
+
+// ListAccessGroups implements list_access_groups.
+func (h *handlers) ListAccessGroups(_ context.Context, r api.ListAccessGroupsRequestObject) (api.ListAccessGroupsResponseObject, error) {
+	p := r.Params
+	page, err := h.admin.Groups.Search(conv.Deref(p.Name), conv.Deref(p.Q), conv.Deref(p.Cursor), admin.RowLimit(p.Limit, 50))
+	return api.ListAccessGroups200JSONResponse(page), err
+}
+
+// ChangeAccessGroups implements change_access_groups.
+func (h *handlers) ChangeAccessGroups(ctx context.Context, r api.ChangeAccessGroupsRequestObject) (api.ChangeAccessGroupsResponseObject, error) {
+	applied, err := h.admin.Groups.Change(ctx, r.Body.Items)
+	return api.ChangeAccessGroups200JSONResponse(applied), err
+}
+
+// ListGroupMemberships implements list_group_memberships.
+func (h *handlers) ListGroupMemberships(_ context.Context, r api.ListGroupMembershipsRequestObject) (api.ListGroupMembershipsResponseObject, error) {
+	p := r.Params
+	page, err := h.admin.Groups.Memberships(conv.Deref(p.Group), conv.Deref(p.Username), conv.Deref(p.Cursor), admin.RowLimit(p.Limit, 50))
+	return api.ListGroupMemberships200JSONResponse(page), err
+}
+
+// ListTopicGrants implements list_topic_grants.
+func (h *handlers) ListTopicGrants(ctx context.Context, r api.ListTopicGrantsRequestObject) (api.ListTopicGrantsResponseObject, error) {
+	p := r.Params
+	page, err := h.admin.Groups.Grants(ctx, p.Topic, conv.Deref(p.Action), conv.Deref(p.Cursor), admin.RowLimit(p.Limit, 50))
+	return api.ListTopicGrants200JSONResponse(page), err
+}

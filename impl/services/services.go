@@ -24,6 +24,7 @@ type Set struct {
 	Audit        *auditlog.Log
 	Access       *access.Service // access rules, bans and device users
 	Lists        access.Lists    // the access rules of users
+	Groups       access.Groups
 	UserImports  access.UserImports
 	Clients      *clients.Service // connections, sessions, subscriptions and messages
 	Publisher    clients.Publisher

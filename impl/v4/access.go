@@ -126,7 +126,11 @@ func (h *Handlers) addAccessRule(ctx context.Context, r gen.AccessRule) error {
 		return invalid("access must be allow or deny")
 	}
 	rules := conv.Map(actions[r.Action], func(action string) api.ListRule {
-		return api.ListRule{Permission: r.Access, Action: action, Topic: r.Topic}
+		rule := api.ListRule{Permission: r.Access, Action: action, Topic: r.Topic}
+		if action == "publish" || r.Action == "sub" { // the service rejects the condition in a rule that is only for subscribing
+			rule.Retain = r.Retain
+		}
+		return h.admin.Lists.KeepCondition(r.Username, rule)
 	})
 	applied, err := h.admin.Lists.Edit(ctx, access.PrependRules, api.UserAccess{Username: r.Username, Rules: rules})
 	admin.WarnAll(ctx, applied.Warnings)
@@ -160,7 +164,11 @@ func (h *Handlers) ListAccessRules(_ context.Context, r gen.ListAccessRulesReque
 	for _, rule := range l.Rules {
 		for _, action := range []string{"pub", "sub"} {
 			if rule.Action == "all" || rule.Action == actions[action][0] {
-				rows = append(rows, gen.AccessRule{Username: l.Username, Topic: rule.Topic, Action: action, Access: rule.Permission})
+				row := gen.AccessRule{Username: l.Username, Topic: rule.Topic, Action: action, Access: rule.Permission}
+				if action == "pub" {
+					row.Retain = rule.Retain
+				}
+				rows = append(rows, row)
 			}
 		}
 	}

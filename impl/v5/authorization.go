@@ -20,7 +20,11 @@ import (
 
 func listToAPI(l api.UserAccess) gen.UserRules {
 	return gen.UserRules{Username: l.Username, Rules: conv.Map(l.Rules, func(r api.ListRule) gen.AccessRule {
-		return gen.AccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
+		out := gen.AccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
+		if r.Retain != nil {
+			out.Retain = *r.Retain
+		}
+		return out
 	})}
 }
 
@@ -30,10 +34,18 @@ func (h *Handlers) editLists(ctx context.Context, edit access.ListEdit, lists ..
 	for i, l := range lists {
 		all[i].Username = l.Username
 		for n, r := range l.Rules {
-			if r.Qos != nil && !slices.Equal(slices.Compact(slices.Sorted(slices.Values(*r.Qos))), []int{0, 1, 2}) || r.Retain != nil && r.Retain != "" && r.Retain != "all" {
-				return invalid(fmt.Sprintf(`rule %d: a rule cannot depend on the QoS or the retain flag; omit qos and retain, or give [0, 1, 2] and "all"`, n+1))
+			rule := api.ListRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
+			switch {
+			case r.Qos != nil && !slices.Equal(slices.Compact(slices.Sorted(slices.Values(*r.Qos))), []int{0, 1, 2}):
+				return invalid(fmt.Sprintf("rule %d: a rule cannot depend on the QoS; omit qos, or give [0, 1, 2]", n+1))
+			case r.Retain == nil || r.Retain == "":
+				rule = h.admin.Lists.KeepCondition(l.Username, rule)
+			case r.Retain == false || r.Retain == "false":
+				rule.Retain = new(false)
+			case r.Retain != "all":
+				return invalid(fmt.Sprintf(`rule %d: retain must be "all", or false in a rule that allows publishing`, n+1))
 			}
-			all[i].Rules = append(all[i].Rules, api.ListRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic})
+			all[i].Rules = append(all[i].Rules, rule)
 		}
 	}
 	if hasRules := func(l api.UserAccess) bool { return len(l.Rules) > 0 }; h.admin.Lists.AreOmitted() && slices.ContainsFunc(all, hasRules) {

@@ -36,3 +36,6 @@ const WithdrawnCredentials = 19
 
 // Confinement is the level from which new users start confined, and the list for all clients stays confining when it is emptied.
 const Confinement = 19
+
+// Groups is the level from which a cluster stores access groups, and rules of users that exclude retained messages.
+const Groups = 19

@@ -96,7 +96,7 @@ func (c *cluster) warnOfUserData(ctx context.Context) error {
 		return fmt.Errorf("cannot read the access rules of users: %w", err)
 	}
 	if a.Value.Total > 0 {
-		c.warn("the access rules of single users are not exported (users that have rules: %d); to save them, run: lacewing ctl acl user export", a.Value.Total)
+		c.warn("groups and the access rules of single users are not exported (users that have rules: %d); to save them, run: lacewing ctl acl user export", a.Value.Total)
 	}
 	c.warn("users, API keys, bans and messages are not exported; to save them, run: lacewing ctl backup")
 	return nil

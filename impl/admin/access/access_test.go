@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -27,6 +28,10 @@ func (e *fileRules) IsInheriting() bool                         { return false }
 func (e *fileRules) ClientCAs() map[string]string               { return nil }
 func (e *fileRules) CRLDigests() []string                       { return nil }
 func (e *fileRules) RecheckSubscriptions(context.Context) error { e.rechecked++; return nil }
+
+func (e *fileRules) Chain() accesslist.Chain {
+	return accesslist.Chain{View: e.c.Store.View(), Next: e.RulesInEffect().Rules}
+}
 
 func (e *fileRules) RulesInEffect() RuleSet {
 	latest, _ := e.c.Store.View().AccessRules()

@@ -135,7 +135,7 @@ func (s *Service) storeRules(ctx context.Context, v raftstore.AccessVersion, bas
 		if err != nil {
 			return out, err
 		}
-		v.Rules, out.Rules, out.Warnings = rules.Len(), rules.Len(), append(out.Warnings, rules.Warnings()...)
+		v.Rules, out.Rules, out.Warnings = rules.Len(), rules.Len(), append(out.Warnings, s.ruleWarnings(rules)...)
 	}
 	for err = raftstore.ErrExists; errors.Is(err, raftstore.ErrExists); { // another change may be stored first
 		if !admin.CatchUp(ctx, s.cluster.Store.Sync) {
@@ -255,7 +255,7 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 		q.Limit = *r.Limit
 	}
 	given := 0
-	for _, is := range []bool{r.Text != nil, r.Version != nil, r.User != nil, r.AllClients != nil} {
+	for _, is := range []bool{r.Text != nil, r.Version != nil, r.User != nil, r.AllClients != nil, r.Groups != nil} {
 		if is {
 			given++
 		}
@@ -263,7 +263,8 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 	var list *api.UserAccess
 	switch {
 	case given != 1:
-		return out, admin.Fail(admin.BadParam, "give either text or version, or the rules of one list as user or all_clients")
+		return out, admin.Fail(admin.BadParam, "give either text or version, the rules of one list as user or all_clients, or groups")
+	case r.Groups != nil:
 	case r.User != nil:
 		list = r.User
 	case r.AllClients != nil:
@@ -279,18 +280,24 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 	}
 	out.Items, out.Warnings = []api.AccessLoss{}, []string{}
 	ask := askDryRun.With(q)
-	if list != nil {
-		if err := checkList(listFromAPI(*list)); err != nil {
+	if r.Groups != nil {
+		changes, warnings, err := NewGroups(s).prepareDryRun(r.Groups, q.Limit)
+		if err != nil {
+			return out, err
+		}
+		ask, out.Warnings = askDryRunGroups.With(changes), warnings
+	} else if list != nil {
+		if err := checkList(*list); err != nil {
 			return out, err
 		}
 		ask, out.Rules = askDryRunList.With(listDryRun{*list, q.Limit}), len(list.Rules)
-		out.Warnings = listWarnings(listFromAPI(*list))
+		out.Warnings = listWarnings(s.enforcer.Chain(), listFromAPI(*list))
 	} else if r.Text != nil || q.Text != "" {
 		rules, err := parseRules([]byte(q.Text))
 		if err != nil {
 			return out, err
 		}
-		out.Rules, out.Warnings = rules.Len(), append(out.Warnings, rules.Warnings()...)
+		out.Rules, out.Warnings = rules.Len(), append(out.Warnings, s.ruleWarnings(rules)...)
 	}
 	var results []api.AccessDryRun
 	results, out.UncheckedNodes = admin.Confirm(ctx, s.cluster.Nodes(), ask)

@@ -25,6 +25,10 @@ type Enforcer interface {
 	ApplyLists()
 	// ReviseUsers checks the subscriptions against the lists of the given users, which ApplyLists has applied. The error is that of ctx.
 	ReviseUsers(ctx context.Context, usernames []string) error
+	// AwaitGroups waits until the latest stored groups apply, also to subscriptions. The error is that of ctx.
+	AwaitGroups(ctx context.Context) error
+	// Chain returns the lists, the groups and the rules that are in effect.
+	Chain() accesslist.Chain
 	// ApplyBans disconnects the clients of the latest bans on client IDs.
 	ApplyBans()
 	// AwaitScan waits until all connections have been checked against the metadata up to a log index, which the node has applied.
@@ -77,6 +81,7 @@ func (s *Service) answerRules(q admin.Queries) {
 	admin.AskConfirm.Answer(q, s.confirm)
 	askDryRun.Answer(q, s.dryRunAccess)
 	askDryRunList.Answer(q, s.dryRunList)
+	askDryRunGroups.Answer(q, s.dryRunGroups)
 }
 
 // confirm answers admin.AskConfirm.
@@ -99,6 +104,11 @@ func (s *Service) confirm(ctx context.Context, change raftstore.AccessChange) (n
 	}
 	if len(change.Lists) > 0 {
 		if err := s.enforcer.ReviseUsers(ctx, change.Lists); err != nil {
+			return none, err
+		}
+	}
+	if change.Groups {
+		if err := s.enforcer.AwaitGroups(ctx); err != nil {
 			return none, err
 		}
 	}
@@ -139,15 +149,13 @@ func (s *Service) accessState() nodeState {
 
 // dryRunAccess reports what the clients of this node would lose under other rules.
 func (s *Service) dryRunAccess(ctx context.Context, q dryRun) (out api.AccessDryRun, err error) {
-	var rules *acl.Rules
-	if q.Text != "" {
-		if rules, err = acl.Parse("", strings.NewReader(q.Text)); err != nil {
-			return out, err
-		}
-	} else {
-		rules = s.enforcer.FileRules()
+	chain := s.enforcer.Chain()
+	if q.Text == "" {
+		chain.Next = s.enforcer.FileRules()
+	} else if chain.Next, err = acl.Parse("", strings.NewReader(q.Text)); err != nil {
+		return out, err
 	}
-	return s.preview(ctx, rules, nil, q.Limit)
+	return s.preview(ctx, chain, q.Limit)
 }
 
 // dryRunList reports what the clients of this node would lose under another version of one list.
@@ -156,14 +164,14 @@ func (s *Service) dryRunList(ctx context.Context, q listDryRun) (api.AccessDryRu
 	if keepsConfinement(s.cluster) && s.cluster.Store.View().AccessList(l.Username).Confines() {
 		l.Confined = true
 	}
-	return s.preview(ctx, s.enforcer.RulesInEffect().Rules, l, q.Limit)
+	chain := s.enforcer.Chain()
+	chain.Trial = l
+	return s.preview(ctx, chain, q.Limit)
 }
 
-func (s *Service) preview(ctx context.Context, rules *acl.Rules, list *raftstore.AccessList, limit int) (out api.AccessDryRun, err error) {
-	cfg := s.cluster.Config()
-	chain := accesslist.Chain{View: s.cluster.Store.View(), Disabled: !cfg.Bool(ListsKey), Trial: list, Next: rules, Style: accesslist.StyleOf(cfg)}
+func (s *Service) preview(ctx context.Context, chain accesslist.Chain, limit int) (out api.AccessDryRun, err error) {
 	last, lastQueue := "", ""
-	out.Sessions, err = s.cluster.Engine.PreviewAccess(ctx, Authorizer, chain, func(l engine.AccessLoss) {
+	out.Sessions, err = s.cluster.Engine.PreviewAccess(ctx, Authorizer, draft{chain, s.enforcer.Chain()}, func(l engine.AccessLoss) {
 		if l.Client.ClientID != last {
 			out.Clients, last = out.Clients+1, l.Client.ClientID
 		}
@@ -190,8 +198,8 @@ func (s *Service) preview(ctx context.Context, rules *acl.Rules, list *raftstore
 }
 
 // DeniesUnmatched reports whether this node denies what no rule matches, for a client that has no rules of its own.
-func DeniesUnmatched(s *Service) bool {
-	cfg := s.cluster.Config()
-	chain := accesslist.Chain{View: s.cluster.Store.View(), Disabled: !cfg.Bool(ListsKey), Next: s.enforcer.RulesInEffect().Rules}
-	return s.cluster.Engine.ExplainNoMatch(&engine.ClientInfo{}, engine.ActionPublish, chain).Verdict == engine.Deny
+func DeniesUnmatched(s *Service) bool { return deniesUnmatched(s.cluster, s.enforcer) }
+
+func deniesUnmatched(c *admin.Cluster, e Enforcer) bool {
+	return c.Engine.ExplainNoMatch(&engine.ClientInfo{}, engine.ActionPublish, e.Chain()).Verdict == engine.Deny
 }

@@ -24,11 +24,12 @@ const askClearCache admin.Query[struct{}, struct{}] = "access.clear_cache"
 
 // Lists manages the access rules of users. It is safe for concurrent use.
 type Lists struct {
-	cluster *admin.Cluster
+	cluster  *admin.Cluster
+	enforcer Enforcer
 }
 
 // NewLists returns the Lists that go with s.
-func NewLists(s *Service) Lists { return Lists{s.cluster} }
+func NewLists(s *Service) Lists { return Lists{s.cluster, s.enforcer} }
 
 func (s *Service) answerLists(q admin.Queries) {
 	askClearCache.Answer(q, func(_ context.Context, none struct{}) (struct{}, error) {
@@ -44,9 +45,40 @@ func (s Lists) ClearCaches(ctx context.Context) error {
 }
 
 func listToAPI(v raftstore.View, l *raftstore.AccessList) api.UserAccess {
-	return api.UserAccess{Username: l.Username, Confined: l.Confined, Etag: etagOf(v, l), Rules: conv.Map(l.Rules, func(r raftstore.AccessRule) api.ListRule {
-		return api.ListRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
-	})}
+	return api.UserAccess{Username: l.Username, Confined: l.Confined, Etag: etagOf(v, l), Rules: conv.Map(l.Rules, ruleToAPI)}
+}
+
+func ruleToAPI(r raftstore.AccessRule) api.ListRule {
+	out := api.ListRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
+	if r.NoRetain {
+		out.Retain = new(false)
+	}
+	return out
+}
+
+func ruleFromAPI(r api.ListRule) raftstore.AccessRule {
+	return raftstore.AccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic, NoRetain: r.Retain != nil}
+}
+
+// parseListRules converts and checks the rules of a list or a group. The result is not nil.
+func parseListRules(rules api.ListRules) ([]raftstore.AccessRule, error) {
+	if i := slices.IndexFunc(rules, func(r api.ListRule) bool { return conv.Deref(r.Retain) }); i >= 0 {
+		return nil, fmt.Errorf("rule %d: retain must be false or absent", i+1)
+	}
+	stored := append([]raftstore.AccessRule{}, conv.Map(rules, ruleFromAPI)...)
+	_, err := accesslist.Compile(stored)
+	return stored, err
+}
+
+// KeepCondition returns a rule for the list of a user. If it allows publishing to a topic for which the stored list excludes retained messages,
+// it gets that condition. A program that is written for EMQX may not know the condition, and would drop it.
+func (s Lists) KeepCondition(username string, r api.ListRule) api.ListRule {
+	hasCondition := func(old raftstore.AccessRule) bool { return old.NoRetain && old.Topic == r.Topic }
+	l, allowsPublishing := s.cluster.Store.View().AccessList(username), r.Permission == "allow" && r.Action != "subscribe"
+	if l != nil && allowsPublishing && r.Retain == nil && slices.ContainsFunc(l.Rules, hasCondition) {
+		r.Retain = new(false)
+	}
+	return r
 }
 
 // listETag returns the ETag of the list of a username, or "" if it has none. The list for all clients always exists.
@@ -68,16 +100,14 @@ func etagOf(v raftstore.View, l *raftstore.AccessList) string {
 }
 
 func listFromAPI(l api.UserAccess) *raftstore.AccessList {
-	return &raftstore.AccessList{Username: l.Username, Confined: l.Confined, Rules: conv.Map(l.Rules, func(r api.ListRule) raftstore.AccessRule {
-		return raftstore.AccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
-	})}
+	return &raftstore.AccessList{Username: l.Username, Confined: l.Confined, Rules: conv.Map(l.Rules, ruleFromAPI)}
 }
 
 // checkList returns a BadParam error if a list is invalid.
-func checkList(l *raftstore.AccessList) error {
-	err := admin.FeatureError(raftstore.CheckAccessList(l))
+func checkList(l api.UserAccess) error {
+	err := admin.FeatureError(raftstore.CheckAccessList(listFromAPI(l)))
 	if err == nil {
-		_, err = accesslist.Compile(l.Rules)
+		_, err = parseListRules(l.Rules)
 	}
 	if err != nil {
 		return admin.Fail(admin.BadParam, accesslist.Describe(l.Username)+": "+err.Error())
@@ -250,7 +280,7 @@ func (s Lists) edit(ctx context.Context, edit raftstore.ListEdit, lists []api.Us
 	out, before := api.UserAccessApplied{PendingNodes: []string{}, Warnings: []string{}}, s.cluster.Store.View()
 	stored, seen := conv.Map(lists, listFromAPI), map[string]bool{}
 	auditLists(ctx, edit, before, lists)
-	for _, l := range stored {
+	for _, l := range lists {
 		if l.Username == AllClients && caller.Of(ctx).Role == caller.Provisioner {
 			return out, admin.Fail(admin.Forbidden, "the role provisioner cannot change the rules for all clients; nothing was changed")
 		}
@@ -286,12 +316,15 @@ func (s Lists) edit(ctx context.Context, edit raftstore.ListEdit, lists []api.Us
 	}
 	for _, l := range lists {
 		if edited := s.cluster.Store.View().AccessList(l.Username); edited != nil && len(out.Warnings) == 0 {
-			out.Warnings = listWarnings(edited)
+			out.Warnings = listWarnings(s.enforcer.Chain(), edited)
 		}
 	}
 	if common := s.cluster.Store.View().AccessList(AllClients); seen[AllClients] && common != nil && common.Confined {
 		out.Warnings = append(out.Warnings, "the list for all clients has had an allow rule, so every client is still denied what no other rule allows; "+
 			"to end that, run: lacewing ctl acl all-clients delete --unconfine")
+	}
+	if edit == DeleteLists && len(lists) == 1 && len(before.MembershipsOf(lists[0].Username)) > 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("user %.100q keeps the rules of its groups, and stays confined as their member", lists[0].Username))
 	}
 	if !enabled {
 		out.Warnings = append(out.Warnings, ListsKey+" is off, so the access rules of users do not apply")
@@ -357,18 +390,26 @@ const (
 )
 
 // listWarnings describes the rules of a list that do not match what their author meant. The result is never nil.
-func listWarnings(l *raftstore.AccessList) []string {
-	warnings := []string{}
-	for _, r := range l.Rules {
-		if warning := acl.TopicWarning(strings.TrimPrefix(r.Topic, "eq ")); warning != "" && len(warnings) == 0 {
-			warnings = append(warnings, warning)
-		}
-	}
+func listWarnings(chain accesslist.Chain, l *raftstore.AccessList) []string {
+	warnings := topicWarnings(l.Rules)
 	if rules, err := accesslist.Compile(l.Rules); err == nil { // checkList reports an invalid list
 		warnings = append(warnings, rules.Warnings()...)
+		if l.Username == AllClients {
+			warnings = append(warnings, chain.Overrides(rules, func(i int) string { return fmt.Sprintf("rule %d (%.200s)", i+1, l.Rules[i]) })...)
+		}
 	}
 	for i := range warnings {
 		warnings[i] = accesslist.Describe(l.Username) + ": " + warnings[i]
 	}
 	return warnings
+}
+
+// topicWarnings describes the first rule whose topic cannot match what its author meant. The result is never nil.
+func topicWarnings(rules []raftstore.AccessRule) []string {
+	for _, r := range rules {
+		if warning := acl.TopicWarning(strings.TrimPrefix(r.Topic, "eq ")); warning != "" {
+			return []string{warning}
+		}
+	}
+	return []string{}
 }

@@ -11,10 +11,12 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 )
 
 const askRejects admin.Query[claim, bool] = "access.rejects"
@@ -35,6 +37,25 @@ func (s *Service) rejects(_ context.Context, c claim) (bool, error) {
 
 // LoginTrial tests logins on the local node of a cluster.
 type LoginTrial struct{ Cluster *admin.Cluster }
+
+// knowsNoPasswords reports whether the caller may not test passwords, which it could otherwise guess.
+func knowsNoPasswords(ctx context.Context) bool {
+	a := caller.Of(ctx)
+	return a.Kind == caller.APIKey || a.Role == caller.Provisioner
+}
+
+// Admit returns an error unless the caller may run the test. Errors: BadParam, Forbidden.
+func (LoginTrial) Admit(ctx context.Context, in api.LoginTest) error {
+	switch {
+	case !knowsNoPasswords(ctx):
+		return nil
+	case in.Password != nil:
+		return admin.Fail(admin.Forbidden, "an API key or a provisioner cannot test a password; omit it to test the topic for the username")
+	case conv.Deref(in.Username) == "" || !topic.ValidFilter(conv.Deref(in.Topic)):
+		return admin.Fail(admin.BadParam, "an API key or a provisioner must give a username, and a valid topic or filter")
+	}
+	return admin.CheckFilter(ctx, *in.Topic)
+}
 
 // Run asks the authenticators and the sources of access rules about a client that does not connect.
 func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
@@ -71,8 +92,11 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 		}
 		return r
 	}
-	r := tryLogin()
-	out.Allowed = r.Code == packet.Success
+	r := engine.ProbeResult{RefusesCredentials: true}
+	if !knowsNoPasswords(ctx) {
+		r = tryLogin()
+		out.Allowed = r.Code == packet.Success
+	}
 	lacksPassword := in.Username != nil && probe.Password == "" // an operator rarely knows the password of a device
 	if r.RefusesCredentials && lacksPassword && in.Topic != nil {
 		note("assumption", engine.Ignore, assumedLoginText)
@@ -86,7 +110,7 @@ func (s LoginTrial) Run(ctx context.Context, in api.LoginTest) api.LoginTested {
 	if r.Code != packet.Success {
 		return out
 	}
-	out.Superuser = r.Client.Superuser
+	out.Allowed, out.Superuser = out.Allowed || knowsNoPasswords(ctx), r.Client.Superuser
 	nodes, _ := askRejects.Ask(ctx, s.Cluster, "", claim{r.Client.ClientID, r.Claimant}) // it fails only by omitting nodes
 	if slices.ContainsFunc(nodes, func(n admin.Of[bool]) bool { return n.Value }) {
 		out.Allowed = false
@@ -127,7 +151,7 @@ func (s LoginTrial) predictPublish(p *engine.Predictor, z *engine.Zone, sent str
 	e := s.Cluster.Engine
 	c, _ := p.Client()
 	m := engine.Message{Topic: e.MountTopic(c.Mountpoint, sent), From: c.ClientID, Username: c.Username, HasUsername: c.HasUsername, At: time.Now()}
-	if out = p.Access(engine.ActionPublish, m.Topic); out.Verdict == engine.Deny {
+	if out = predictAccess(p, m.Topic); out.Verdict == engine.Deny {
 		return out
 	}
 	for _, h := range e.ForeseeHooks(&m) {
@@ -137,12 +161,25 @@ func (s LoginTrial) predictPublish(p *engine.Predictor, z *engine.Zone, sent str
 		case h.Code.Failed():
 			return refuse(h.Name, cmp.Or(h.Why, h.Code.String()))
 		case h.Topic != "":
-			if target := p.Access(engine.ActionPublish, h.Topic); target.Verdict != engine.Allow {
+			if target := predictAccess(p, h.Topic); target.Verdict != engine.Allow {
 				target.Steps = append([]engine.AccessStep{{Name: h.Name, Rule: "the topic becomes " + h.Topic}}, target.Steps...)
 				return target
 			}
 		}
 	}
+	return out
+}
+
+// predictAccess predicts the access decision for messages to a topic. A topic that is denied only to retained messages counts as allowed.
+func predictAccess(p *engine.Predictor, name string) engine.Prediction {
+	out := p.Access(engine.ActionPublish, name)
+	for _, qos := range []packet.QoS{0, 1, 2} {
+		if out.Verdict != engine.Ignore || p.Publish(name, qos, false).Verdict != engine.Allow || p.Publish(name, qos, true).Verdict != engine.Deny {
+			return out
+		}
+	}
+	out = p.Publish(name, 0, false)
+	out.Steps = append(out.Steps, engine.AccessStep{Name: "retain", Verdict: engine.Deny, Rule: "only a message without the retain flag is allowed"})
 	return out
 }
 
@@ -160,6 +197,9 @@ func (s LoginTrial) describe(p engine.Prediction) *api.TopicTested {
 	}
 	if out.Parts = p.Parts.List(); out.Parts != nil {
 		out.Answers = append(out.Answers, s.answer("acl_wide_filters", engine.Allow, "only these topics are delivered: "+strings.Join(out.Parts, ", "), 0))
+	}
+	if p.NeedsWideFilters {
+		out.Answers = append(out.Answers, s.answer("acl_wide_filters", engine.Ignore, engine.WideFiltersHint, 0))
 	}
 	for _, part := range p.Withheld {
 		out.Withheld = append(out.Withheld, part.Filter)

@@ -10,6 +10,6 @@ import (
 func TestFingerprintOfAListIsStable(t *testing.T) {
 	list := &raftstore.AccessList{Rules: []raftstore.AccessRule{{Permission: "allow", Action: "all", Topic: "ü😀\u00a0\"/#"}}}
 	if input := `[{"allow" "all" "ü😀\u00a0\"/#"}]`; listMark(list) != fingerprintOf([]byte(input)) {
-		t.Errorf("the input is %q, want %s", list.Rules, input)
+		t.Errorf("the fingerprint of %v is not that of %s", list.Rules, input)
 	}
 }

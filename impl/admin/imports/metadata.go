@@ -61,7 +61,13 @@ func userMark(superuser bool, parts ...[]byte) fingerprint {
 const userRules = "user_rules"
 
 func listMark(l *raftstore.AccessList) fingerprint {
-	return fingerprintOf(fmt.Appendf(nil, "%q", l.Rules))
+	rules := make([]string, len(l.Rules))
+	for i, r := range l.Rules {
+		if rules[i] = fmt.Sprintf("{%q %q %q}", r.Permission, r.Action, r.Topic); r.NoRetain {
+			rules[i] += " no-retain"
+		}
+	}
+	return fingerprintOf(fmt.Append(nil, rules))
 }
 
 func (b *batch) accessList(ctx context.Context, in api.ImportAccessList) {

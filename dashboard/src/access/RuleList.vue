@@ -2,7 +2,7 @@
 // The list of access rules of one username, or the list for all clients. It is edited as text, with one rule on each line.
 import { computed, ref, shallowRef, watch } from 'vue'
 import { withPending } from '../actions'
-import { ApiError, ifMatch, lacewing, orNull, unwrap, type Schemas } from '../api'
+import { ifMatch, lacewing, orNull, unwrap, type Schemas } from '../api'
 import { useDraft } from '../drafts'
 import { ask, showToast, useTask } from '../feedback'
 import { can } from '../login'
@@ -13,13 +13,11 @@ import Field from '../ui/Field.vue'
 import Notice from '../ui/Notice.vue'
 import { consequences, dryRun } from './acl'
 import DryRun from './DryRun.vue'
+import { lineOf, parseRules, type Rule } from './lists'
 
-type Rule = Schemas['ListRule']
 const { username } = defineProps<{ username?: string }>()
 const l = t.lists
 const mayEdit = can('operator') || can('provisioner')
-
-const lineOf = (r: Rule) => `${r.permission} ${r.action} ${r.topic}`
 
 async function load(signal: AbortSignal): Promise<{ rules?: Rule[]; text: string; etag?: string; exists: boolean; confined: boolean }> {
 	const list = await (username ? unwrap(lacewing.GET('/acl/user', { params: { query: { username } }, signal })).catch(orNull) : unwrap(lacewing.GET('/acl/all_clients', { signal })))
@@ -35,16 +33,7 @@ useDraft(() => edited.value)
 const restart = () => ([base.value, draft.value] = [stored.data.value, stored.data.value?.text ?? ''])
 watch(stored.data, () => !edited.value && restart())
 
-function parse(): Rule[] {
-	return draft.value.split('\n').flatMap((line, i) => {
-		const unchanged = base.value?.rules?.find((rule) => lineOf(rule) === line)
-		if (unchanged) return [unchanged] // its topic may begin or end with a space
-		const [, permission, action, topic] = /^\s*(allow|deny)\s+(publish|subscribe|all)\s+(\S.*?)\s*$/.exec(line) ?? []
-		if (topic) return [{ permission, action, topic } as Rule]
-		if (line.trim()) throw new ApiError(400, l.invalid(i + 1))
-		return []
-	})
-}
+const parse = () => parseRules(draft.value, base.value?.rules)
 
 const task = useTask()
 const result = shallowRef<Schemas['AccessDryRun']>()
@@ -103,7 +92,7 @@ const unconfine = () =>
 			v-model="draft"
 			:label="t.acl.rules"
 			type="text"
-			:hint="`${l.syntax} ${username ? l.after_user : l.after_all}`"
+			:hint="`${l.syntax} ${l.no_retain} ${username ? l.after_user : l.after_all}`"
 			:error="task.error.value"
 			placeholder="allow all dev/${username}/#"
 			:disabled="!mayEdit || stored.data.value === undefined"

@@ -16,7 +16,7 @@ const keywords: Partial<Record<ViewName, string>> = {
 	schemas: 'validation protobuf json',
 	connectors: 'webhooks dead letters',
 	devices: 'authentication anonymous passwords login',
-	acl: 'acl authorization permissions',
+	acl: 'acl authorization permissions groups members owners',
 	bans: 'blocklist blacklist',
 	certificates: 'tls ssl acme',
 	nodes: 'cluster drain replication',

@@ -4,6 +4,8 @@ import { computed, ref, shallowRef, watch } from 'vue'
 import AccessTest from '../access/AccessTest.vue'
 import { consequences, dryRun } from '../access/acl'
 import DryRun from '../access/DryRun.vue'
+import Grants from '../access/Grants.vue'
+import Groups from '../access/Groups.vue'
 import UserLists from '../access/UserLists.vue'
 import { withPending } from '../actions'
 import { ifMatch, lacewing, node, unwrap, type Schemas } from '../api'
@@ -26,7 +28,7 @@ import Table, { type Column } from '../ui/Table.vue'
 
 type Version = Schemas['AccessRuleVersion']
 const a = t.acl
-const tabs = { rules: a.rules, users: t.lists.tab, history: a.history, ...(can('operator') && { test: t.access.may }) }
+const tabs = { rules: a.rules, users: t.lists.tab, groups: t.groups.tab, history: a.history, who: t.groups.who, ...(can('operator') && { test: t.access.may }) }
 const tab = parameter<keyof typeof tabs>('tab', 'rules', Object.keys(tabs))
 const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/acl', { signal })), 10)
 const versions = poll((signal) => unwrap(lacewing.GET('/acl/versions', { signal })), 30, [() => data.value?.version])
@@ -116,6 +118,8 @@ const examples = ['{allow, all, pubsub, ["devices/%u/#"]}.', '{allow, {user, "ba
 		<Notice v-if="tab === 'test' && edited" tone="warning">{{ a.draft_unused }}</Notice>
 		<AccessTest v-if="tab === 'test'" />
 		<UserLists v-else-if="tab === 'users'" />
+		<Groups v-else-if="tab === 'groups'" />
+		<Grants v-else-if="tab === 'who'" />
 		<Card v-else-if="tab === 'history'" flush>
 			<Table :label="a.history" :columns="history" :rows="versions.data.value?.items" :by="(v) => String(v.version)" :none="a.no_history" icon="log">
 				<template #version="{ row }">{{ row.version }} <Badge v-if="row.version === data?.version" tone="good">{{ a.active }}</Badge></template>

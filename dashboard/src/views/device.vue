@@ -1,5 +1,6 @@
 <script setup lang="ts">
 // One device user, with its superuser flag and its access rules. A username can have rules without having a password here.
+import Memberships from '../access/Memberships.vue'
 import RuleList from '../access/RuleList.vue'
 import { clientsOf } from '../actions'
 import { lacewing, unwrap, type Schemas } from '../api'
@@ -47,7 +48,10 @@ function setSuperuser(superuser: boolean) {
 		</template>
 		<Notice v-if="data === null">{{ l.no_password }}</Notice>
 		<Notice v-if="data?.superuser" tone="warning">{{ l.bypasses }}</Notice>
-		<RuleList v-if="kind === 'username' && name" :username="name" />
+		<template v-if="kind === 'username' && name">
+			<RuleList :username="name" />
+			<Memberships :username="name" />
+		</template>
 		<Notice v-else>{{ l.by_username }}</Notice>
 	</Page>
 </template>

@@ -2,6 +2,7 @@
 // The passwords that the broker stores for MQTT clients, by username or by client ID.
 import { computed, reactive, ref, watch } from 'vue'
 import Import from '../access/Import.vue'
+import { lineOf } from '../access/lists'
 import { checkLeftoverSessions, checkSpaces, checkTenantPrefix } from '../access/names'
 import { replaceDefaultPassword, setDevicePassword } from '../access/password'
 import { withPending } from '../actions'
@@ -52,7 +53,7 @@ const isFirst = computed(() => endpoints().length > 0 && endpoints().every((e) =
 /** Describes the access rules that are stored for a name, which exist independently of its user. It returns '' if there are none. */
 async function rulesOf(username: string): Promise<string> {
 	const list = kind.value === 'username' ? await unwrap(lacewing.GET('/acl/user', { params: { query: { username } } })).catch(orNull) : null
-	const lines = list?.rules.map((r) => `${r.permission} ${r.action} ${plain(r.topic)}`) ?? []
+	const lines = list?.rules.map((r) => lineOf({ ...r, topic: plain(r.topic) })) ?? []
 	return (lines.length > 5 ? [...lines.slice(0, 5), t.events.others(count(lines.length - 5))] : lines).join('; ')
 }
 

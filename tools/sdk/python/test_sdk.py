@@ -58,6 +58,14 @@ class TestSDK(unittest.TestCase):
         self.assertEqual(client.get_stream_series("sdk-python", field="temp")["points"][0]["avg"], 21.5)
         self.assertIn(b"recorded/python/1", client.export_stream("sdk-python", format="csv"))
 
+    def test_groups(self):
+        client = lacewing.Client(API, APP)
+        rules = [{"permission": "allow", "action": "publish", "topic": "sdk/cmd", "retain": False}]
+        client.change_access_groups({"items": [{"name": "sdk-seller", "rules": rules}, {"name": "sdk-buyer", "rules": []}]})
+        client.change_access_groups({"items": [{"name": "sdk-seller", "remove_rules": rules}, {"name": "sdk-buyer", "add_rules": rules}]})
+        self.assertEqual([group["rules"] for group in client.list_access_groups(q="sdk-")["items"]], [rules, []])
+        client.change_access_groups({"items": [{"name": name, "delete": True} for name in ("sdk-seller", "sdk-buyer")]})
+
     def test_etag(self):
         client = lacewing.Client(API, APP)
         first = client.put_rule("sdk-python", {"sql": 'SELECT * FROM "etag/1"'}, if_none_match="*")

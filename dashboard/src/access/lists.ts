@@ -1,0 +1,19 @@
+// The rules of a list or a group as text, with one rule on each line.
+import { ApiError, type Schemas } from '../api'
+import { t } from '../texts'
+
+export type Rule = Schemas['ListRule']
+
+export const lineOf = (r: Rule) => `${r.permission} ${r.action} ${r.retain === false ? 'no-retain ' : ''}${r.topic}`
+
+/** Parses an edited text of the stored rules. */
+export function parseRules(text: string, stored: Rule[] = []): Rule[] {
+	return text.split('\n').flatMap((line, i) => {
+		const unchanged = stored.find((rule) => lineOf(rule) === line)
+		if (unchanged) return [unchanged] // its topic may begin or end with a space
+		const [, permission, action, noRetain, topic] = /^\s*(allow|deny)\s+(publish|subscribe|all)\s+(no-retain\s+)?(\S.*?)\s*$/.exec(line) ?? []
+		if (topic && !/(^|\s)no-retain$/.test(topic)) return [{ permission, action, topic, ...(noRetain && { retain: false }) } as Rule]
+		if (line.trim()) throw new ApiError(400, t.lists.invalid(i + 1))
+		return []
+	})
+}

@@ -85,9 +85,12 @@ func printTranslation(w io.Writer, cfg *config.Config) {
 	for _, v := range cfg.TranslatedValues() {
 		if cfg.IsTranslatedFile(v.Key) {
 			v.Text = "(generated)"
+		} else {
+			v.Text = cfg.Raw(v.Key)
 		}
 		fmt.Fprintf(w, "%s = %s  # %s\n", v.Key, v.Text, v.Source)
 	}
+	fmt.Fprintln(w, "# To get files that a node can run, use lacewing config translate.")
 	for _, s := range cfg.Translation().Settings {
 		if s.Key == config.ACLFileKey && cfg.IsTranslatedFile(s.Key) {
 			fmt.Fprintf(w, "\n%s\n", s.Content)
@@ -99,17 +102,30 @@ func translateCommand(stdout io.Writer) *cobra.Command {
 	var s configFlags
 	var dir string
 	c := &cobra.Command{
-		Use: "translate [file]", Short: "Print the configuration of EMQX 5 as Lacewing's own files",
-		Long: `Print the configuration of EMQX 5 as Lacewing's own files.
+		Use: "translate [file]", Short: "Write the configuration of mosquitto or EMQX 5 as Lacewing's own files",
+		Long: `Write the configuration of mosquitto or EMQX 5 as Lacewing's own files.
 
-The command reads the same files and environment variables of EMQX as a start, and fails for the
-same settings. The output contains the passwords and the cookie that they have.`,
-		Example: "  lacewing config translate /etc/emqx/emqx.conf --output /etc/lacewing",
+The command reads the same files and environment variables as a start, so run it in the node's
+working directory and with its variables. It fails for the same settings, and replaces no file.
+
+For a mosquitto.conf, it writes lacewing.conf and acl.conf, and puts the password hashes and secrets
+into the subdirectory private. A start with the new lacewing.conf imports the users once. Without
+--output, the files go into the directory ` + migrate.DefaultOutput + ` beside mosquitto.conf.
+
+For EMQX 5, the output contains the passwords and the cookie. Without --output, it is printed.`,
+		Example: "  lacewing config translate /etc/mosquitto/mosquitto.conf --output /etc/lacewing\n" +
+			"  lacewing config translate /etc/emqx/emqx.conf --output /etc/lacewing",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := s.takeFile(cmd, args); err != nil {
+			err := s.takeFile(cmd, args)
+			if err != nil {
 				return err
 			}
-			if err := migrate.WriteTranslation(s.options(), dir, stdout, cmd.ErrOrStderr()); err != nil {
+			if mosquitto.IsConf(s.file) {
+				err = migrate.TranslateMosquitto(s.options(), dir, giveToNode, stdout, cmd.ErrOrStderr())
+			} else {
+				err = migrate.WriteTranslation(s.options(), dir, stdout, cmd.ErrOrStderr())
+			}
+			if err != nil {
 				return &node.StartError{What: "cannot translate the configuration", Err: err, Code: node.ExitConfig}
 			}
 			return nil
@@ -146,24 +162,38 @@ type configFlags struct {
 	deployment *mosquitto.Deployment // nil unless the node runs a mosquitto.conf
 }
 
-// detectMosquitto decides whether the node runs a mosquitto.conf, and then changes to the user that mosquitto would run as. A reload
-// does not decide again, so a damaged file cannot bring other defaults.
+// detectMosquitto decides whether the node runs a mosquitto.conf, and then changes from root to the user that the configuration names. A
+// reload does not decide again, so a damaged file cannot bring other defaults.
 func (s *configFlags) detectMosquitto(isCheck bool) error {
-	user := "mosquitto"
-	if s.deployment == nil {
-		if !mosquitto.IsConf(s.file) {
-			return nil
-		}
-		s.deployment, user = &mosquitto.Deployment{File: s.file}, ""
+	user := ""
+	switch {
+	case s.deployment != nil:
+		s.file, user = s.deployment.File, cmp.Or(s.deployment.User(), mosquitto.DefaultUser)
+	case mosquitto.IsConf(s.file):
+		s.deployment = &mosquitto.Deployment{File: s.file}
+		user = s.deployment.User()
 	}
-	s.file = s.deployment.File
-	if user = cmp.Or(s.deployment.User(), user); user == "" {
+	if os.Geteuid() != 0 {
 		return nil
 	}
-	if err := dropPrivileges(user, func(o owner) { s.preparePaths(o, isCheck) }); err != nil {
+	own := s.peekOwnConfig()
+	if user = cmp.Or(own.String(config.UserKey), user); user == "" {
+		return nil
+	}
+	if err := dropPrivileges(user, func(o owner) { s.preparePaths(o, own, isCheck) }); err != nil {
 		return &node.StartError{What: "cannot drop the privileges of root", Err: err, Code: node.ExitConfig}
 	}
 	return nil
+}
+
+// peekOwnConfig returns the valid values in Lacewing's own syntax. It leaves a pipe to the load, which also reports the errors.
+func (s *configFlags) peekOwnConfig() *config.Config {
+	o := config.LoadOptions{Environ: os.Environ(), Set: s.options().Set}
+	if info, err := os.Stat(s.file); err == nil && info.Mode().IsRegular() && s.deployment == nil {
+		o.File = s.file
+	}
+	own, _ := config.LoadValid(node.Table(), o)
+	return own
 }
 
 // prepare returns the options with the translation of another broker's files, if there are any.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/lacewing-mqtt/lacewing/cli/migrate"
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/mosquitto"
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -62,6 +64,9 @@ func runMosquitto(version string, args []string, stdout, stderr io.Writer) int {
 	case *isVerbose:
 		d.LogLevel = "info"
 	}
+	if filepath.Base(d.File) == migrate.OwnFile && !*wantsVersion { // the result of config translate
+		return runLacewing(version, append(command, "--config", d.File), stdout, stderr)
+	}
 	return execute(rootCommand(version, stdout, d), command, stdout, stderr)
 }
 
@@ -96,21 +101,35 @@ const takeOverVariable = "LACEWING_CHOWN_BELOW"
 type owner struct{ uid, gid int }
 
 // preparePaths does as root what o may be unable to do. After an error, the node says which path it cannot use.
-func (s *configFlags) preparePaths(o owner, isCheck bool) {
-	own, _ := config.LoadValid(node.Table(), config.LoadOptions{Environ: os.Environ(), Set: s.options().Set}) // the start reports the errors
+func (s *configFlags) preparePaths(o owner, own *config.Config, isCheck bool) {
 	dir := own.String("node.data_dir")
-	if !own.IsSet("node.data_dir") {
+	if s.deployment != nil && !own.IsSet("node.data_dir") {
 		dir = cmp.Or(s.deployment.DataDir(), dir)
 	}
 	dir, _ = filepath.Abs(dir)
 	switch _, err := os.Lstat(dir); {
 	case !errors.Is(err, fs.ErrNotExist):
+	case isCheck && s.deployment == nil:
 	case isCheck: // a start would create it, so the check assumes a new one that o can create
 		s.dataDir = filepath.Join(os.TempDir(), "lacewing-"+rand.Text())
 	case os.MkdirAll(filepath.Dir(dir), 0o755) == nil && os.Mkdir(dir, 0o700) == nil:
 		_ = os.Lchown(dir, o.uid, o.gid)
 	}
 	if tree := os.Getenv(takeOverVariable); tree != "" {
-		o.takeOver(tree, append(s.deployment.Needs(), mosquitto.Need{Path: dir, Access: mosquitto.MayRead | mosquitto.MayWrite | mosquitto.MaySearch}))
+		o.takeOver(tree, append(s.listNeeds(own), mosquitto.Need{Path: dir, Access: mosquitto.MayRead | mosquitto.MayWrite | mosquitto.MaySearch}))
 	}
+}
+
+// listNeeds returns the paths that the configuration names, apart from the data directory.
+func (s *configFlags) listNeeds(own *config.Config) []mosquitto.Need {
+	if s.deployment != nil {
+		return s.deployment.Needs()
+	}
+	var needs []mosquitto.Need
+	for _, path := range append(slices.Collect(maps.Values(own.InputFiles())), s.file) {
+		if path, err := filepath.Abs(path); err == nil {
+			needs = append(needs, mosquitto.Need{Path: path, Access: mosquitto.MayRead})
+		}
+	}
+	return needs
 }

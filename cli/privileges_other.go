@@ -14,3 +14,5 @@ func newSession() *syscall.SysProcAttr { return nil }
 func dropPrivileges(string, func(owner)) error { return nil }
 
 func (owner) takeOver(string, []mosquitto.Need) {}
+
+func giveToNode(path, dataDir, name string) error { return nil }

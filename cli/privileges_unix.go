@@ -18,37 +18,42 @@ import (
 
 func newSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
-// dropPrivileges changes from root to the IDs in the variables PUID and PGID. The named user supplies each ID that is missing.
-// It calls prepare with those IDs while the process is still root.
-func dropPrivileges(name string, prepare func(owner)) error {
-	if os.Geteuid() != 0 {
-		return nil
-	}
+// lookupIDs returns the user ID and the group IDs in the variables PUID and PGID. The named user supplies each ID that is missing. It
+// returns none for root.
+func lookupIDs(name string) (ids []int, err error) {
 	uid, gid := os.Getenv("PUID"), os.Getenv("PGID")
 	var groups []string
 	if uid == "" || gid == "" {
 		u, err := user.Lookup(name)
-		if err != nil && name == "mosquitto" {
+		if err != nil && name == mosquitto.DefaultUser {
 			u, err = user.Lookup("nobody")
 		}
 		if err != nil || name == "root" && uid+gid == "" {
-			return err
+			return nil, err
 		}
 		if uid+gid == "" {
 			groups, _ = u.GroupIds() // without them, the process has fewer rights
 		}
 		uid, gid = cmp.Or(uid, u.Uid), cmp.Or(gid, u.Gid)
 	}
-	var ids []int
 	for _, text := range append([]string{uid, gid}, groups...) {
 		id, err := strconv.ParseUint(text, 10, 31)
 		if err != nil {
-			return fmt.Errorf("%q is not a valid value of PUID or PGID", text)
+			return nil, fmt.Errorf("%q is not a valid value of PUID or PGID", text)
 		}
 		ids = append(ids, int(id))
 	}
+	return ids, nil
+}
+
+// dropPrivileges changes from root to the IDs of lookupIDs. It calls prepare with them while the process is still root.
+func dropPrivileges(name string, prepare func(owner)) error {
+	ids, err := lookupIDs(name)
+	if ids == nil {
+		return err
+	}
 	prepare(owner{ids[0], ids[1]})
-	err := syscall.Setgroups(slices.Compact(slices.Sorted(slices.Values(ids[1:]))))
+	err = syscall.Setgroups(slices.Compact(slices.Sorted(slices.Values(ids[1:]))))
 	if err == nil {
 		err = syscall.Setgid(ids[1])
 	}
@@ -56,6 +61,23 @@ func dropPrivileges(name string, prepare func(owner)) error {
 		err = syscall.Setuid(ids[0])
 	}
 	return err
+}
+
+// giveToNode makes the user of a node the owner of a file that root has written. That is the owner of its data directory, or else the named
+// user, which may be "".
+func giveToNode(path, dataDir, name string) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	if info, err := os.Stat(dataDir); err == nil && info.Sys().(*syscall.Stat_t).Uid != 0 {
+		stat := info.Sys().(*syscall.Stat_t)
+		return os.Lchown(path, int(stat.Uid), int(stat.Gid))
+	}
+	ids, err := lookupIDs(cmp.Or(name, "root"))
+	if ids == nil {
+		return err
+	}
+	return os.Lchown(path, ids[0], ids[1])
 }
 
 // takeOver makes o the owner of what it needs below the directory tree, and could not use otherwise. That includes the directories on the way

@@ -68,6 +68,8 @@ type Overrides struct {
 	Replaced []string
 	// FromFile lists the canonical names of keys that are exempt from Replaced.
 	FromFile []string
+	// Imported has those keys of Cluster whose values come from another broker, and not from a command.
+	Imported map[string]bool
 }
 
 // Table returns the table of keys that this snapshot uses.
@@ -87,10 +89,10 @@ func (c *Config) With(o Overrides) (*Config, error) {
 			l.set[k] = e
 		}
 	}
-	l.layer(OriginCluster, o.Cluster)
-	l.layer(OriginPlugin, c.WithoutDefaultSecrets(o.Plugin))
+	l.layer(OriginCluster, o.Cluster, o.Imported)
+	l.layer(OriginPlugin, c.WithoutDefaultSecrets(o.Plugin), nil)
 	inherited, commanded := o.SplitInherited()
-	l.layer(OriginNode, commanded.Node)
+	l.layer(OriginNode, commanded.Node, nil)
 	l.inherit(inherited)
 	l.withholdAddresses(c.base, o)
 	return c.derive(l.set, c.base), l.err()

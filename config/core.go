@@ -28,6 +28,8 @@ func nodeKeys() []Key {
 			Doc: "Node name, in the form name@host, as shown in API responses and logs. It is only a label: the node's identity is stored in its data directory."},
 		{Name: "node.data_dir", Type: String, Default: "data", Aliases: []string{"node.data"},
 			Doc: "Directory for everything the node persists, including metadata, sessions and generated certificates, and for the control socket. Only one node can use it at a time."},
+		{Name: UserKey, Type: String,
+			Doc: "System user to which a node changes if it is started as root. The variables PUID and PGID replace that user's IDs. The key has no effect on Windows, or in a program that embeds the broker."},
 		{Name: "node.await_restore", Type: Flag, Default: "off",
 			Doc: "Whether the node rejects clients and keeps its bridges disconnected until a full backup has been restored. The key has no effect after that, or after lacewing ctl restore --accept."},
 		{Name: AcceptLossKey, Type: String, Hot: true,
@@ -207,6 +209,8 @@ func streamKeys(p, what string) []Key {
 func peerCertKeys(p string) []Key {
 	return []Key{{Name: p + ".peer_cert_as_username", Type: Enum, Enum: []string{"off", "cn", "dn", "rfc2253", "crt"}, Default: "off", Guards: Identity, Permissive: "off",
 		Doc: "Take the username from the client certificate: its common name (cn), its distinguished name (dn), that name as OpenSSL and mosquitto write it (rfc2253), or the whole certificate in binary DER form (crt). Behind a load balancer that terminates TLS, the name comes from the PROXY protocol version 2 header. A client without a certificate is accepted only if an authentication plugin accepts its password."},
+		{Name: p + ".peer_cert_first_cn", Type: Flag, Default: "off", Unlisted: true, Guards: Identity, Permissive: "false",
+			Doc: "Whether the username is the first of a certificate's common names, as in mosquitto. With off, it is the last."},
 		{Name: p + ".peer_cert_login", Type: Flag, Default: "off", Guards: Logins, Permissive: "true",
 			Doc: "Whether a verified client certificate is a complete login. If so, the client needs no password, authentication plugins are skipped, and allow_anonymous does not apply. The username is the certificate's common name unless peer_cert_as_username selects something else. Requires verify = verify_peer with a private CA in cacertfile, or proxy_protocol on a port that only the load balancer can reach."},
 	}
@@ -222,6 +226,8 @@ func tlsKeys(p, what string) []Key {
 			Doc: "Certificate authority (CA) certificates, in PEM or DER format. With verify_peer, client certificates are verified against them. Intermediate certificates that are missing from certfile are also taken from this file."},
 		{Name: p + ".crlfile", Type: String, Guards: Logins, Permissive: WhenEmpty, PerNode: true,
 			Doc: "Certificate revocation lists (CRLs), in PEM or DER format. The file needs a list from each CA that issues client certificates, and those CAs must be in cacertfile. The node reloads the file when it changes, and disconnects MQTT clients whose certificate is revoked. Requires verify = verify_peer."},
+		{Name: p + ".require_current_crl", Type: Flag, Default: "off", Unlisted: true, Guards: Logins, Permissive: "false",
+			Doc: "Whether an expired list in crlfile rejects all clients of its CA, as in mosquitto. With off, the list still applies."},
 		{Name: p + ".verify", Type: Enum, Enum: []string{"verify_none", "verify_peer"}, Default: "verify_none", Guards: Logins, Permissive: "verify_none",
 			Doc: "With verify_peer, the listener requests a client certificate and refuses any certificate that is not signed by a CA in cacertfile, which must be set."},
 		{Name: p + ".fail_if_no_peer_cert", Type: Flag, Default: "off", Guards: Logins, Permissive: "false",
@@ -328,6 +334,10 @@ func mqttKeys() []Key {
 		{Name: ACLFileKey, Aliases: []string{"acl_file"}, Type: String, Default: DefaultACLFile, Hot: true, App: "emqx", Guards: Topics, PerNode: true,
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_file", Datatype: "string"}},
 			Doc: "File with this node's access rules (ACL); see docs/guides/access.md. By default, the node looks for acl.conf beside the configuration file, then for etc/acl.conf in the working directory and in the data directory. If none of these exists at startup, the built-in rules apply, but a node that has used a file before rejects clients."},
+		{Name: MatchDollarKey, Type: Flag, Default: "on", Hot: true, Guards: Topics, Permissive: "true",
+			Doc: "Whether an allow rule that begins with a wildcard or a placeholder matches topics that begin with $, other than $SYS. With off, it matches only $delayed, as in mosquitto. The key has no effect with the files of EMQX 5, where it is always off."},
+		{Name: UserImportKey, Type: String, Guards: Nothing,
+			Doc: "File with usernames and password hashes, in the format of lacewing ctl users export. Stating it loads auth_username. A starting node imports each line that its cluster has not seen, and rejects clients until then. The first import of a name replaces a stored user. A user that was changed or deleted since stays as it is. The file may be deleted after its import."},
 		{Name: "mqtt.user_acl", Type: Flag, Default: "on", Hot: true, App: "emqx", Unlisted: true, Guards: Topics, Permissive: "false",
 			Doc: "Whether the access rules of users (lacewing ctl acl user) apply. They can be edited while this key is off."},
 		{Name: "mqtt.cache_acl", Aliases: []string{"enable_acl_cache"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord, Guards: Nothing,
@@ -614,6 +624,12 @@ func ParsePriorities(s string) (map[string]int, error) {
 
 // ACLFileKey is the key that names a node's ACL file.
 const ACLFileKey = "mqtt.acl_file"
+
+// MatchDollarKey lets the leading wildcards of allow rules match topics that begin with $.
+const MatchDollarKey = "mqtt.acl_match_dollar"
+
+// UserKey names the system user of a node that is started as root.
+const UserKey = "node.user"
 
 // DefaultACLFile is the default of [ACLFileKey]. A file of that name need not exist.
 const DefaultACLFile = "etc/acl.conf"

@@ -35,7 +35,8 @@ var EMQX5Keys = []Key{
 // A Translation is the configuration of EMQX 5 or mosquitto in Lacewing's keys. This package knows nothing of their syntax; see cli/migrate.
 type Translation struct {
 	Main     string   // the path of emqx.conf, which need not exist; "" if the translation has read only variables
-	Files    []string // the files that it has read
+	Files    []string // the configuration files that it has read
+	Inputs   []string // the other files that it has read, such as those with passwords and certificates
 	Settings []Setting
 	Plugins  []string // the authentication plugins, which are loaded whatever plugins.loaded says
 	Faults   []error

@@ -8,10 +8,13 @@ import (
 // Mosquitto is the part of a translated mosquitto.conf that no key expresses.
 type Mosquitto struct {
 	HasPasswords bool   // there is a password file, which loads auth_username even if it is empty
+	PasswordFile string // the absolute path of the file that has the users, or ""
 	IsVolatile   bool   // persistence is stated as false
 	LogFile      string // "" for none
 	LogsToOutput bool   // the log also goes to standard output if there is a LogFile
 	PIDFile      string
+	// CiteRule returns the operator's file and line for a topic of the translated rule in a line, or "". It may be nil.
+	CiteRule func(line, topic int, isPublish bool) string
 	// Reassigned has the places of the options that apply to another listener than in release 0.12.0.
 	Reassigned []string
 	// FurtherAddresses has the keys of the listeners for a host name's addresses after the first, except for loopback addresses.

@@ -16,6 +16,8 @@ type Override struct {
 	Conflict bool
 	// Inherited means that no command has set the value; see [InheritedSource].
 	Inherited bool
+	// Imported means that the value comes from another broker; see [ImportedSource].
+	Imported bool
 }
 
 // Overrides returns the runtime changes that are in effect, sorted by key. They include the keys of the file that a
@@ -28,7 +30,7 @@ func (c *Config) Overrides() (all []Override) {
 		all = append(all, Override{
 			Key: name, Value: cmp.Or(now.withheld, now.masked(now.value.raw)), Origin: origin, FileValue: was.masked(was.value.raw), FileSource: was.source,
 			Conflict:  was.origin != OriginDefault && was.value.differsFrom(now.value),
-			Inherited: now.source == InheritedSource,
+			Inherited: now.source == InheritedSource, Imported: now.source == ImportedSource,
 		})
 	}
 	for name, e := range c.set {

@@ -54,6 +54,8 @@ func (c *Config) ListenerPolicy(l Listener, digest func(key string) string) Poli
 			guards[name] = statedEntry(k, digest(l.Key()+".cacertfile")+"/"+digest(l.Key()+".crlfile"))
 		case name == "cacertfile":
 			guards[name] = statedEntry(k, "")
+		case k.Type == Flag: // it is off for a type of listener that lacks it
+			guards[name] = statedEntry(k, cmp.Or(l.Guards[name], "false"))
 		case name != "trusted_proxies" || l.Guards["proxy_address_header"] != "":
 			guards[name] = statedEntry(k, l.Guards[name])
 		}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -49,6 +50,9 @@ func (c *Config) Restrictions(layer Origin, authPlugins []string) Restrictions {
 	}
 	if c.base[pluginListKey].layer() == layer {
 		r.Plugins = slices.DeleteFunc(slices.Clone(authPlugins), func(name string) bool { return !c.ListsPlugin(name) })
+	}
+	if e := c.base[UserImportKey]; e.value.raw != "" && e.layer() == layer && !slices.Contains(r.Plugins, "auth_username") {
+		r.Plugins = append(r.Plugins, "auth_username")
 	}
 	for _, plugin := range UserPlugins() {
 		if !c.HasOriginalDefaults() && slices.ContainsFunc(c.userEntries(plugin), func(e entry) bool { return e.layer() == layer }) {
@@ -132,6 +136,9 @@ func (r Restrictions) LostIn(c *Config, runtime Runtime) (losses []Loss) {
 			losses = append(losses, Loss{What: "all configured users of the plugin " + plugin, Layer: r.Layer})
 		}
 	}
+	if r.hadPasswordFile() && !isReadable(c.Path(UserImportKey)) {
+		losses = append(losses, Loss{What: "all users of mosquitto's password file", Layer: r.Layer})
+	}
 	// The rules that EMQX ships take the place of a missing acl.conf, under the same key.
 	for _, path := range r.Layers {
 		hasVanished := filepath.Base(path) == "acl.conf" && !mayExist(path)
@@ -140,6 +147,16 @@ func (r Restrictions) LostIn(c *Config, runtime Runtime) (losses []Loss) {
 		}
 	}
 	return losses
+}
+
+// hadPasswordFile reports whether r is of a mosquitto.conf with users. Only its translation sets keys of auth_username in that layer.
+func (r Restrictions) hadPasswordFile() bool {
+	return r.IsMosquitto && slices.ContainsFunc(sortedKeys(r.Values), func(key string) bool { return strings.HasPrefix(key, "auth.user.") })
+}
+
+func isReadable(path string) bool {
+	f, err := os.Open(path)
+	return err == nil && f.Close() == nil
 }
 
 // hasListenerIn reports whether a zone has a listener or a gateway whose address is not off.
@@ -155,7 +172,8 @@ func (e entry) canBeStated() bool {
 	if e.value.raw == "" {
 		return e.key.Type.mayBeEmpty() && (e.key.Plugin == "" || e.key.wild < 0 || e.key.Type == Access)
 	}
-	return e.content == nil && e.masked(e.value.raw) == e.value.raw
+	isImportedCopy := e.source == ImportedSource && strings.HasSuffix(e.key.Name, "file") // a node that waits for a restore lacks that file
+	return e.content == nil && !isImportedCopy && e.masked(e.value.raw) == e.value.raw
 }
 
 // isCommanded reports whether a command has set or reset a key itself, in a way that takes precedence over the loaded configuration.
@@ -174,14 +192,14 @@ func (t *Table) isCommanded(o Overrides, name string) bool {
 }
 
 // DescribeLosses lists the losses, which are ordered by layer, and the lines that state their end. code is the value of [AcceptLossKey] that accepts all of them.
-// file is the configuration file that had restrictions, or "".
-func DescribeLosses(losses []Loss, file, code string) string {
+// was is the record of the configuration file, which may be empty.
+func DescribeLosses(losses []Loss, was Restrictions, code string) string {
 	var text strings.Builder
 	text.WriteString("these restrictions are gone, and no setting states their end:")
 	values, isOfFile := map[string]string{}, true
 	headings := map[Origin]string{OriginFile: "From the configuration files:", OriginEnvironment: "From variables or flags:"}
-	if file != "" {
-		headings[OriginFile] = "From " + file + ", or a file that belongs to it:"
+	if was.File != "" {
+		headings[OriginFile] = "From " + was.File + ", or a file that belongs to it:"
 	}
 	for i, l := range losses {
 		if i == 0 || l.Layer != losses[i-1].Layer {
@@ -195,6 +213,10 @@ func DescribeLosses(losses []Loss, file, code string) string {
 	}
 	if _, needsCode := values[AcceptLossKey]; needsCode {
 		maps.DeleteFunc(values, func(key, _ string) bool { return key != AcceptLossKey })
+	}
+	if was.IsMosquitto && was.File != "" {
+		text.WriteString("\nTo leave mosquitto's files with their users and restrictions, start from all files that this command writes:")
+		text.WriteString("\n  lacewing config translate " + shell.Quote(was.File))
 	}
 	text.WriteString("\nIf that is a mistake, restore them. Otherwise state their end in one of these ways.")
 	form := func(heading string, line func(key, value string) string) {

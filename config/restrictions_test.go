@@ -126,7 +126,7 @@ func TestDescribeLosses(t *testing.T) {
 		{[]config.Loss{mountpoint, address}, "LACEWING_LISTENER__TCP__A=1883|--set listener.tcp.a=1883|A file cannot end", "listener.tcp.a = 1883"},
 		{[]config.Loss{mountpoint, claim}, "a claim|" + config.AcceptLossKey + " = c0de", "MOUNTPOINT"},
 	} {
-		got := config.DescribeLosses(c.losses, "/etc/a.conf", "c0de")
+		got := config.DescribeLosses(c.losses, config.Restrictions{File: "/etc/a.conf"}, "c0de")
 		for want := range strings.SplitSeq(c.has, "|") {
 			if !strings.Contains(got, want) || strings.Contains(got, c.lacks) {
 				t.Errorf("got %s\nwant %q, and not %q", got, want, c.lacks)

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -140,4 +141,24 @@ func (t *Table) keyOfVariable(name string) (k *Key) {
 		}
 	}
 	return k
+}
+
+// NamesInputFile reports whether the value of a key is the path of a file or directory that a node reads.
+func NamesInputFile(key string) bool {
+	return strings.HasSuffix(key, "file") && !strings.HasSuffix(key, "logfile") || strings.HasSuffix(key, ".pubkey") || strings.HasSuffix(key, ".xml_dir")
+}
+
+// InputFiles returns the paths that the values name, by key. That includes the files of secrets, and no file that a translation generates.
+func (c *Config) InputFiles() map[string]string {
+	paths := map[string]string{}
+	for _, v := range c.Values() {
+		switch e := c.must(v.Key); {
+		case e.value.raw == "" || e.content != nil:
+		case e.namesFile() || e.value.reference != "":
+			paths[v.Key] = strings.TrimPrefix(cmp.Or(e.value.reference, e.value.raw), FileScheme)
+		case v.Row.Type == String && NamesInputFile(v.Key):
+			paths[v.Key] = c.Path(v.Key)
+		}
+	}
+	return paths
 }

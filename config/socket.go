@@ -202,7 +202,7 @@ func (c *Config) stream(p string, l *Listener) {
 	l.ProxyProtocol, l.ProxyProtocolTimeout = c.Bool(p+".proxy_protocol"), c.Duration(p+".proxy_protocol_timeout")
 	l.KeepAlive, _ = parseKeepAlive(c.String(p + ".tcp_keepalive")) // validated by parse
 	l.PeerCertAsUsername, l.PeerCertLogin = c.certName(p), c.Bool(p+".peer_cert_login")
-	l.UseFirstCommonName = c.Mosquitto() != nil
+	l.UseFirstCommonName = c.Bool(p + ".peer_cert_first_cn")
 }
 
 // webSocket reads the settings that webSocketKeys defines.

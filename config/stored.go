@@ -20,6 +20,9 @@ func IsFallback(stored string) bool {
 // InheritedSource is the source of a value that a node has taken from the members of its cluster.
 const InheritedSource = "inherited from the members"
 
+// ImportedSource is the source of a value that lacewing migrate has stored.
+const ImportedSource = "imported"
+
 // Inherited returns the stored form of such a value. It applies like a [Fallback].
 func Inherited(text string) string { return text + inheritedMark }
 
@@ -63,9 +66,12 @@ func (k *Key) Reset() string {
 func (k *Key) IsSample() bool { return k.Sole }
 
 // layer applies the stored values of one layer.
-func (l *loader) layer(origin Origin, values map[string]string) {
-	source := origin.String() + " override"
+func (l *loader) layer(origin Origin, values map[string]string, isImported map[string]bool) {
 	for _, name := range sortedKeys(values) {
+		source := origin.String() + " override"
+		if isImported[name] {
+			source = ImportedSource
+		}
 		tg, known := l.find(name)
 		_, isSet := l.set[tg.name]
 		isReset := known && strings.HasSuffix(values[name], resetMark)

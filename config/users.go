@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// UserImportKey names a file with users that a cluster imports once.
+const UserImportKey = "mqtt.user_import_file"
+
 // userKeys has the pattern of the keys that name the users of each plugin with stored passwords.
 var userKeys = map[string]string{"auth_username": "auth.user.$N.username", "auth_clientid": "auth.client.$N.clientid"}
 
@@ -43,7 +46,9 @@ func (c *Config) userEntries(plugin string) (all []entry) {
 // HasUsersThatLoad reports whether stated users make a plugin active although plugins.loaded does not. EMQ's files have samples, so
 // they do not count.
 func (c *Config) HasUsersThatLoad(plugin string) bool {
-	if m := c.Mosquitto(); m != nil && m.HasPasswords && plugin == "auth_username" {
+	m := c.Mosquitto()
+	hasFile := m != nil && m.HasPasswords || c.base[UserImportKey].value.raw != ""
+	if hasFile && plugin == "auth_username" {
 		return true
 	}
 	names := c.StatedUsers(plugin)

@@ -311,7 +311,7 @@ func (c *Config) certificates(key string) TLS {
 		CertFile:         c.Path(key + ".certfile"),
 		CAFile:           c.Path(key + ".cacertfile"),
 		CRLFile:          c.Path(key + ".crlfile"),
-		NeedsCurrentCRL:  c.Mosquitto() != nil,
+		NeedsCurrentCRL:  c.Bool(key + ".require_current_crl"),
 		VerifyPeer:       verifies,
 		FailIfNoPeerCert: demands && !ignoresDemand,
 		IgnoresDemand:    ignoresDemand,

@@ -51,7 +51,7 @@ func (n *Node) startAccess() {
 	n.acl.revisions.pending = make(chan struct{}, 1)
 	n.acl.view, n.acl.lists = n.meta.View, accesslist.NewFollower(n.engine, n.meta.View)
 	n.acl.now, n.acl.groups = n.membershipTime, accesslist.NewGroupFollower(n.engine, n.meta, n.membershipTime)
-	n.acl.listsOff.Store(!n.Config().Bool(access.ListsKey))
+	n.acl.configure(n.Config())
 	latest, _ := n.meta.View().AccessRules()
 	n.acl.loadCluster(latest)
 	n.acl.loaded = make(chan struct{}, 1)
@@ -116,7 +116,7 @@ func (n *Node) accessChecksum() string {
 	if !cfg.Bool(access.ListsKey) {
 		text += "/no-lists"
 	}
-	if style := n.acl.style; style.NoDollar {
+	if style := accesslist.StyleOf(cfg); style.NoDollar {
 		text += fmt.Sprintf("/emqx5-%t", style.NextCanDeny)
 	}
 	if former := n.meta.View().Demotions(); former > 0 { // the sessions of former superusers have not been checked
@@ -140,7 +140,7 @@ func (n *Node) reviseAccess() {
 	r := &n.acl.revisions
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n.acl.listsOff.Store(!n.Config().Bool(access.ListsKey))
+	n.acl.configure(n.Config())
 	n.checkACLFile()
 	signal(n.acl.loaded)
 	if isClosed(n.configured) && !isClosed(n.closing) { // a plugin that stops and starts with the node changes nothing

@@ -48,6 +48,7 @@ type accessRules struct {
 
 	view     func() raftstore.View // has the lists, which are checked before the other rules
 	listsOff atomic.Bool           // mqtt.user_acl is off
+	noDollar atomic.Bool           // replaces the field of style
 	lists    *accesslist.Follower
 	groups   *accesslist.GroupFollower
 	now      accesslist.Clock
@@ -76,7 +77,15 @@ func denyAll(name string) *acl.Rules {
 
 // chain returns the lists, followed by the rules in effect.
 func (a *accessRules) chain() accesslist.Chain {
-	return accesslist.Chain{View: a.view(), Disabled: a.listsOff.Load(), Now: a.now, Next: a.inEffect().Rules, Style: a.style}
+	c := accesslist.Chain{View: a.view(), Disabled: a.listsOff.Load(), Now: a.now, Next: a.inEffect().Rules, Style: a.style}
+	c.Style.NoDollar = a.noDollar.Load()
+	return c
+}
+
+// configure applies the keys that can change at runtime.
+func (a *accessRules) configure(cfg *config.Config) {
+	a.listsOff.Store(!cfg.Bool(access.ListsKey))
+	a.noDollar.Store(accesslist.StyleOf(cfg).NoDollar)
 }
 
 // parseACLFile reads a file of rules. A missing file of the default name gives the built-in rules.

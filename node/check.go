@@ -38,10 +38,11 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 		return nil, fmt.Errorf("the check needs a temporary directory; set TMPDIR to a writable one: %w", err)
 	}
 	defer os.RemoveAll(dir) // it has nothing of value
-	if cfg, err = cfg.WriteTranslatedFiles(dir); err != nil {
+	if cfg, err = cfg.WriteTranslatedFiles(filepath.Join(dir, translatedDir)); err != nil {
 		return nil, fmt.Errorf("cannot check the configuration: %w", err)
 	}
-	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: newWarningLogger(warnings)}, cfg: cfg, faulty: map[string]bool{}}
+	realPaths := strings.NewReplacer(absolute(dir), absolute(cfg.String("node.data_dir")))
+	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: newWarningLogger(replacingWriter{warnings, realPaths})}, cfg: cfg, faulty: map[string]bool{}}
 	c.service = host.PackagedService(cfg.File())
 	c.node.conf.current.Store(cfg)
 	c.node.logging = &logging{log: c.node.log, always: c.node.log}
@@ -63,7 +64,24 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 	if err := c.run(ctx); err != nil {
 		return nil, fmt.Errorf("cannot check the configuration: %w", err)
 	}
+	c.checkUserImport()
+	for i, err := range c.errs {
+		if text := realPaths.Replace(err.Error()); text != err.Error() {
+			c.errs[i] = &StartError{What: text, Code: ExitCode(err)}
+		}
+	}
 	return cfg, errors.Join(append(c.errs, c.conflicts...)...)
+}
+
+// replacingWriter makes warnings name the files of a start, and not their copies in the check's temporary directory.
+type replacingWriter struct {
+	w io.Writer
+	r *strings.Replacer
+}
+
+func (w replacingWriter) Write(line []byte) (int, error) {
+	_, err := w.r.WriteString(w.w, string(line))
+	return len(line), err
 }
 
 // makeCheckDir creates a temporary directory. A container with a read-only root can write only to its shared memory and its volume.

@@ -133,7 +133,7 @@ func HasChangedSinceImport(dir, path string) bool {
 	return markerErr == nil && err == nil && file.ModTime().After(marker.ModTime())
 }
 
-var errImporting = errors.New("the node does not accept clients until it has imported the database of the previous broker")
+var errImporting = errors.New("the node does not accept clients until it has imported the users or the database of the previous broker")
 
 // startupData returns what the node imports from the files of EMQX 5 or mosquitto.
 func (n *Node) startupData() *imports.StartupData {
@@ -157,9 +157,15 @@ func (n *Node) awaitsDatabase() bool {
 	return n.startupData().HasDatabase() && !n.data.has(importedEMQX5File)
 }
 
+// mustImportFirst reports whether clients have to wait for importStartupData.
+func (n *Node) mustImportFirst() bool {
+	s := n.startupData()
+	return n.awaitsDatabase() && s.HasRecords() || n.replacement.isNew && len(s.Bootstrap) > 0 || n.awaitsUsers()
+}
+
 // checkEMQX5 reports the settings of EMQX 5 that the node does not apply. During the start, it closes a node that has to import first.
 func (n *Node) checkEMQX5() {
-	if !isClosed(n.configured) && (n.awaitsDatabase() && n.startupData().HasRecords() || n.replacement.isNew && len(n.startupData().Bootstrap) > 0) {
+	if !isClosed(n.configured) && n.mustImportFirst() {
 		n.gate.Set(gate.Unmigrated, errImporting)
 	}
 	summary := ""
@@ -208,16 +214,16 @@ func (n *Node) keepImportingStartupData() {
 			}
 			if !errors.Is(err, errImporting) && err.Error() != logged && !n.isStopping() {
 				logged = err.Error()
-				n.logging.always.Error("cannot import from "+n.previousBroker(), "node", n.name, "err", err)
+				n.logging.always.Error("cannot import from the previous broker", "node", n.name, "err", err)
 			}
 		}
 	})
 }
 
-// importStartupData imports EMQX's database and the bootstrap users, and opens the node. It waits for the cluster to form, because users would
+// importStartupData imports the previous broker's database and the users of files, and opens the node. It waits for the cluster to form, because users would
 // count as data of the node's own, which keeps it from joining.
 func (n *Node) importStartupData(ctx context.Context) error {
-	if !n.awaitsDatabase() && len(n.startupData().Bootstrap) == 0 {
+	if !n.awaitsDatabase() && len(n.startupData().Bootstrap) == 0 && !n.awaitsUsers() {
 		n.gate.Set(gate.Unmigrated, nil)
 		return nil
 	}
@@ -227,6 +233,9 @@ func (n *Node) importStartupData(ctx context.Context) error {
 	err := n.importDatabase(ctx)
 	if err == nil {
 		err = n.importBootstrapUsers(ctx)
+	}
+	if err == nil {
+		err = n.importUsers(ctx)
 	}
 	if n.gate.Has(gate.Unmigrated) {
 		n.gate.Set(gate.Unmigrated, err)

@@ -66,7 +66,8 @@ func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
 	runtime := n.runtimeOf(base)
 	cfg, _ := n.layered(base, runtime.Overrides) // applying the configuration logs the invalid values
 	var losses []config.Loss
-	file, sum := "", sha256.New()
+	var file config.Restrictions
+	sum := sha256.New()
 	for _, f := range restrictionsFiles {
 		text, err := os.ReadFile(dir.file(f.name))
 		was := restrictionsRecord{Layer: f.layer}
@@ -85,7 +86,7 @@ func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
 			n.logging.always.Warn("cannot read which restrictions the configuration had: check that none is missing", "file", absolute(dir.file(f.name)), "err", err)
 		}
 		if f.layer == config.OriginFile {
-			file = was.File
+			file = was.Restrictions
 		}
 	}
 	for _, l := range losses {

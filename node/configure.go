@@ -268,7 +268,9 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 		return n.reportReload("configuration", fmt.Errorf("nothing was changed, because %w", err))
 	}
 	var needRestart []string
-	if accesslist.StyleOf(base) != accesslist.StyleOf(n.LoadedConfig()) {
+	was, is := accesslist.StyleOf(n.LoadedConfig()), accesslist.StyleOf(base)
+	is.NoDollar = was.NoDollar // it can change at runtime
+	if was != is || base.Translation().Applies() != n.LoadedConfig().Translation().Applies() {
 		needRestart = append(needRestart, "the translation of EMQX 5's settings, or the order of its sources of rules")
 	}
 	for _, c := range config.Diff(n.Config(), next) {

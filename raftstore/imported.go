@@ -29,7 +29,7 @@ type Setup struct {
 	MovesListeners bool `json:",omitempty"`
 }
 
-// BeginImport must precede an import. It stores the first receipt, by which a restore recognizes imported data.
+// BeginImport must precede an import. It stores the first receipt.
 func (s *Store) BeginImport(ctx context.Context) error {
 	if s.fsm.view().hasImports() {
 		return nil
@@ -44,9 +44,26 @@ func (s *state) hasImports() bool {
 
 // AddReceipts stores a page of receipts, which record what has been imported. The store does not interpret it.
 func (s *Store) AddReceipts(ctx context.Context, page []byte) error {
+	c, limit := s.newReceipts(page)
+	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, Max: limit})
+}
+
+// ImportCredentials stores credentials, which replace those with their names, and a page of receipts in one step. It ends the logins of
+// the replaced ones. Errors: [ErrLimit], [ErrInvalid].
+func (s *Store) ImportCredentials(ctx context.Context, creds []Credential, page []byte) error {
+	for _, c := range creds {
+		if err := checkCredential(c); err != nil {
+			return err
+		}
+	}
+	receipts, limit := s.newReceipts(page)
+	return s.do(ctx, cmdPutCredentials, putCredentials{Creds: append(slices.Clip(creds), receipts), Existing: ReplaceExisting, Max: limit, Revocation: RevokeLogins})
+}
+
+// newReceipts returns the record for a page, and the limit of credentials, against which receipts do not count.
+func (s *Store) newReceipts(page []byte) (c Credential, limit int) {
 	_, n := s.View().Credentials(importName, 0, 0)
-	c := Credential{Kind: importName, ID: ageKey(uint64(n)) + rand.Text(), Salt: page}
-	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, Max: s.limits.Credentials + n + 1})
+	return Credential{Kind: importName, ID: ageKey(uint64(n)) + rand.Text(), Salt: page}, s.limits.Credentials + n + 1
 }
 
 // Receipts returns the pages and their IDs, oldest first.
@@ -130,12 +147,11 @@ func openSetup(pairs []Pair, seal *sealer) (u Setup, fault error) {
 
 // resealSetup encrypts the imported files of the backup with this node's key.
 func (r restoration) resealSetup(k recordKind) error {
-	st := r.next
-	if !st.hasImports() {
+	st, at := r.next, k.prefix()
+	pairs, hasSetup := tree.Get(st.plugins, at)
+	if !hasSetup {
 		return nil
 	}
-	at := k.prefix()
-	pairs, _ := tree.Get(st.plugins, at)
 	u, err := openSetup(pairs, r.theirs)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)

@@ -33,6 +33,7 @@ package acl
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -68,6 +69,7 @@ type Rules struct {
 	name     string   // of the file
 	sources  []Source // one for each rule, if parsed from a file
 	warnings []string
+	cite     Citation // nil unless the file is generated
 
 	hasExceptions bool // some rule depends on the QoS or the retain flag
 	hasAllowRule  bool
@@ -75,6 +77,12 @@ type Rules struct {
 
 	withoutDollar atomic.Pointer[Rules] // caches WithoutDollar
 }
+
+// A Citation returns where a generated rule comes from, or "". It gets the rule's line, and the index of the topic that has matched.
+type Citation func(line, topic int, isPublish bool) string
+
+// SetCitation makes [Rules.RuleFor] name the origin of a rule instead of the rule. It must precede the first use of r.
+func (r *Rules) SetCitation(cite Citation) { r.cite = cite }
 
 // Source is a rule as it appears in a file.
 type Source struct {
@@ -172,9 +180,18 @@ func (r *Rules) Authorize(c *engine.ClientInfo, action engine.Action, name strin
 // not come from a file.
 func (r *Rules) RuleFor(c *engine.ClientInfo, q engine.AccessRequest) string {
 	if i := r.FirstFor(c, q); i >= 0 && i < len(r.sources) {
-		return (&Error{r.name, r.sources[i].Line, clipText(r.sources[i].Text)}).Error()
+		return cmp.Or(r.originOf(i, c, q), (&Error{r.name, r.sources[i].Line, clipText(r.sources[i].Text)}).Error())
 	}
 	return ""
+}
+
+// originOf returns the citation for the rule with the given index, which matches q.
+func (r *Rules) originOf(index int, c *engine.ClientInfo, q engine.AccessRequest) string {
+	if r.cite == nil {
+		return ""
+	}
+	topic := slices.IndexFunc(r.rules[index].topics, func(p pattern) bool { return p.matches(c, q.Name) })
+	return r.cite(r.sources[index].Line, max(topic, 0), q.Action == engine.ActionPublish)
 }
 
 // First returns the index of the first matching rule, or -1.

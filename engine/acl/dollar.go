@@ -18,7 +18,7 @@ func (r *Rules) WithoutDollar() *Rules {
 		}
 		if out == r {
 			out = &Rules{rules: slices.Clone(r.rules), index: r.index, name: r.name, sources: r.sources, warnings: r.warnings, hasExceptions: r.hasExceptions, hasAllowRule: r.hasAllowRule}
-			out.hasLongRule = r.hasLongRule
+			out.hasLongRule, out.cite = r.hasLongRule, r.cite
 		}
 		out.rules[i].topics = slices.Clone(u.topics)
 		for j, p := range u.topics {

@@ -88,10 +88,10 @@ type Style struct {
 	BuiltIn     string // the text of the rules that apply without an ACL file
 }
 
-// StyleOf returns the style of a node. It does not change while the node runs.
+// StyleOf returns the style of a node. Only NoDollar changes while the node runs.
 func StyleOf(cfg *config.Config) Style {
 	t := cfg.Translation()
-	s := Style{NoDollar: t.Applies() || t.Mosquitto != nil, NextCanDeny: t.Lists == config.DatabaseAfterFile, BuiltIn: acl.DefaultText}
+	s := Style{NoDollar: t.Applies() || !cfg.Bool(config.MatchDollarKey), NextCanDeny: t.Lists == config.DatabaseAfterFile, BuiltIn: acl.DefaultText}
 	if cfg.StatesEMQXRelease() {
 		s.BuiltIn = acl.DefaultTextOfEMQX5
 	} else if cfg.HasOriginalDefaults() {

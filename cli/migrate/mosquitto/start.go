@@ -210,6 +210,7 @@ func (d *Deployment) Prepare(table *config.Table, o config.LoadOptions) (_ confi
 	}
 	r.translate()
 	r.closeOwnPorts()
+	r.keepImplicitRestrictions()
 	r.collectSettings()
 	r.collectRows()
 	return o, r.inv, !s.hasImported

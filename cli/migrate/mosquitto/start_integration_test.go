@@ -143,14 +143,21 @@ func randomSite(d dice, hasPasswords bool) (files, map[string]string) {
 
 // TestStartLikeMosquitto gives both brokers the same random files and clients, and reloads them. It compares who gets in, who stays, who may
 // publish, and what each client receives.
-func TestStartLikeMosquitto(t *testing.T) {
+func TestStartLikeMosquitto(t *testing.T) { compareRandomSites(t, (*site).runNode, *rounds, 5) }
+
+// The result of config translate does not follow mosquitto's files, so there is no reload.
+func TestTranslationLikeMosquitto(t *testing.T) {
+	compareRandomSites(t, (*site).runTranslated, 2**rounds, 1)
+}
+
+func compareRandomSites(t *testing.T, runNode func(*site), seeds uint64, loads int) {
 	names, compared := universe("a", "b", "z"), 0
-	for seed := range *rounds {
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			d := dice{rand.New(rand.NewPCG(seed, 3))}
 			sites := [2]*site{newSite(t), newSite(t)}
 			clients := make([][2]*client, len(cast))
-			for round := range 5 {
+			for round := range loads {
 				f, passwords := randomSite(d, seed%4 != 3)
 				same := func(what string, ask func(side int) any) {
 					t.Helper()
@@ -170,7 +177,7 @@ func TestStartLikeMosquitto(t *testing.T) {
 					if s.write(f); round > 0 {
 						s.reload()
 					} else {
-						[]func(){s.runMosquitto, s.runNode}[side]()
+						[]func(*site){(*site).runMosquitto, runNode}[side](s)
 					}
 					sources[side] = s.login("all", "all", "secret")
 				}

@@ -146,13 +146,18 @@ func TestStartListensLikeMosquitto(t *testing.T) {
 				}
 				t.Skipf("the releases disagree: %s", log())
 			}
-			got := tryLogins(t, ports, transports)
 			only := func(a, b []string) []string {
 				return slices.DeleteFunc(slices.Clone(a), func(login string) bool { return slices.Contains(b, login) })
 			}
-			if !slices.Equal(got, want) {
-				t.Errorf("only Lacewing admits %q\nonly mosquitto admits %q\n%s", only(got, want), only(want, got), conf)
+			compare := func(node string) {
+				if got := tryLogins(t, ports, transports); !slices.Equal(got, want) {
+					t.Errorf("only %s admits %q\nonly mosquitto admits %q\n%s", node, only(got, want), only(want, got), conf)
+				}
 			}
+			compare("Lacewing")
+			testkit.Must(t, s.Stop())
+			s.runTranslated()
+			compare("the translation")
 		})
 	}
 }

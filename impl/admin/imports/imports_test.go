@@ -99,3 +99,72 @@ func TestNodesImportTheSameBootstrapUsersAtOnce(t *testing.T) {
 	}
 	wg.Wait()
 }
+
+func TestUserFileAppliesEachLineOnce(t *testing.T) {
+	c := admintest.New(t, "a@x")
+	const kind = "auth_username"
+	hashes := map[string]string{}
+	for _, password := range []string{"old", "new"} {
+		credential, err := raftstore.ForeignCredential(kind, "u", raftstore.Foreign{Algo: "plain", Sum: []byte(password)})
+		testkit.Must(t, err)
+		hashes[password] = credential.HashText()
+	}
+	// Three nodes import at once, and each call is a new start.
+	take := func(password string, names ...string) {
+		text := "username,password_hash\n"
+		for _, name := range names {
+			text += name + "," + hashes[password] + "\n"
+		}
+		var nodes sync.WaitGroup
+		for range 3 {
+			users, err := ParseUserFile("users.csv", []byte(text))
+			testkit.Must(t, err)
+			nodes.Go(func() {
+				im := &Service{intake: &intake{store: c.Store}}
+				if _, err := im.TakeUsers(t.Context(), users); err != nil || !im.HasTakenUsers(users) {
+					t.Errorf("got %v, want a complete import", err)
+				}
+			})
+		}
+		nodes.Wait()
+	}
+	put := func(name string) {
+		credential, err := raftstore.NewCredential(kind, name, "sha256", "own")
+		testkit.Must(t, err)
+		testkit.Must(t, c.Store.PutCredentials(t.Context(), []raftstore.Credential{credential}, raftstore.ReplaceExisting))
+	}
+	expect := func(want string) {
+		t.Helper()
+		got := ""
+		c.Store.View().EachCredential(kind, "", func(u raftstore.Credential) bool {
+			for _, password := range []string{"old", "new", "own"} {
+				if u.Check(password) {
+					got += u.ID + ":" + password + " "
+				}
+			}
+			return true
+		})
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	put("hidden")
+	put("other")
+	take("old", "changed", "deleted", "hidden")
+	expect("changed:old deleted:old hidden:old other:own ")
+	put("changed")
+	testkit.Must(t, c.Store.DeleteCredential(t.Context(), kind, "deleted"))
+	take("old", "changed", "deleted", "hidden")
+	expect("changed:own hidden:old other:own ")
+	take("new", "added", "changed", "deleted", "hidden")
+	take("old", "changed", "deleted", "hidden")
+	expect("added:new changed:own hidden:new other:own ")
+}
+
+func TestUserFileNeedsHashes(t *testing.T) {
+	for _, text := range []string{"", "username,password\nu,secret\n", "username,password_hash\nu,$7$broken\n"} {
+		if _, err := ParseUserFile("users.csv", []byte(text)); err == nil || !strings.HasPrefix(err.Error(), "users.csv:") {
+			t.Errorf("%q: got %v, want an error with the line", text, err)
+		}
+	}
+}

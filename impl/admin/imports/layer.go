@@ -90,6 +90,11 @@ func (c OwnConfig) withImported(values map[string]string) (*config.Config, error
 	o := c.stored
 	o.Cluster = maps.Clone(values)
 	maps.DeleteFunc(o.Cluster, func(key, _ string) bool { return c.whyIgnored(key) != "" })
+	o.Imported = map[string]bool{}
+	for key := range o.Cluster {
+		_, isCommanded := c.stored.Cluster[key]
+		o.Imported[key] = !isCommanded
+	}
 	maps.Copy(o.Cluster, c.stored.Cluster)
 	return c.With(o)
 }

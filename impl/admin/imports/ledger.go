@@ -42,6 +42,11 @@ func (l *ledger) read(v raftstore.View) {
 	l.pages = ids
 }
 
+func (l *ledger) has(id identity) bool {
+	_, exists := l.receipts[id]
+	return exists
+}
+
 func digest(parts ...[]byte) []byte {
 	h := sha256.New()
 	for _, p := range parts {

@@ -106,6 +106,5 @@ func (in *intake) hasReceipt(id identity) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.ledger.read(in.store.View())
-	_, has := in.ledger.receipts[id]
-	return has
+	return in.ledger.has(id)
 }

@@ -8,7 +8,8 @@ import (
 // Mosquitto is the part of a translated mosquitto.conf that no key expresses.
 type Mosquitto struct {
 	HasPasswords bool   // there is a password file, which loads auth_username even if it is empty
-	PasswordFile string // the absolute path of the file that has the users, or ""
+	PasswordFile string // names the files that have the users; "" for none
+	ACLFile      string // names the files that have the rules; "" for none
 	IsVolatile   bool   // persistence is stated as false
 	LogFile      string // "" for none
 	LogsToOutput bool   // the log also goes to standard output if there is a LogFile

@@ -464,6 +464,7 @@ func (plainHost) AutoSizes() map[string]int64 { return nil }
 // noClients is the enforcer of a node that has no clients.
 type noClients struct{ access.Enforcer }
 
+func (noClients) PasswordFile() access.PasswordFile       { return access.PasswordFile{} }
 func (noClients) ApplyBans()                              {}
 func (noClients) ApplyRules()                             {}
 func (noClients) ApplyLists()                             {}

@@ -54,7 +54,7 @@ func (n *Node) startAccess() {
 	n.acl.configure(n.Config())
 	latest, _ := n.meta.View().AccessRules()
 	n.acl.loadCluster(latest)
-	n.acl.loaded = make(chan struct{}, 1)
+	n.acl.loaded, n.acl.reloaded = make(chan struct{}, 1), make(chan struct{}, 1)
 	n.checkACLFile()
 	n.reportInvalidRules()
 
@@ -267,6 +267,7 @@ func (n *Node) followAccess(ctx context.Context) {
 		}
 	})
 	n.background.Go(func() { n.followACLFile(ctx) })
+	n.background.Go(func() { n.followMosquittoFiles(ctx) })
 	n.background.Go(func() { n.followCRLs(ctx) })
 	n.background.Go(func() { n.followCertificates(ctx) })
 }

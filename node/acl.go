@@ -38,10 +38,12 @@ type ruleSet struct {
 // accessRules is the authorizer of the users' lists, and then of the cluster's rules or, if the cluster has none, of the ACL
 // file. It is checked after those of the plugins.
 type accessRules struct {
-	current atomic.Pointer[ruleSet] // the ACL file
-	mu      sync.Mutex              // held from reading a file until its rules are in use
-	lost    atomic.Pointer[ruleSet] // replaces the built-in rules if it is not nil; see checkACLFile
-	loaded  chan struct{}           // signals that current may have changed
+	current  atomic.Pointer[ruleSet]        // the ACL file
+	mu       sync.Mutex                     // held from reading a file until its rules are in use
+	lost     atomic.Pointer[ruleSet]        // replaces the built-in rules if it is not nil; see checkACLFile
+	reloaded chan struct{}                  // signals that mosquitto's files were reloaded
+	cite     func(file string) acl.Citation // set before the ACL file is first loaded
+	loaded   chan struct{}                  // signals that current may have changed
 
 	cluster   atomic.Pointer[ruleSet] // nil if the ACL file applies
 	clusterMu sync.Mutex              // held from reading the metadata until its rules are in use; taken before mu
@@ -110,11 +112,19 @@ func parseACLFileFor(style accesslist.Style, name string) (*ruleSet, error) {
 	return set, nil
 }
 
+func (a *accessRules) parse(name string) (*ruleSet, error) {
+	set, err := parseACLFileFor(a.style, name)
+	if err == nil && a.cite != nil {
+		set.SetCitation(a.cite(name))
+	}
+	return set, err
+}
+
 // load switches to the named file and returns the previous rules. After an error the previous rules stay in use.
 func (a *accessRules) load(name string) (previous *ruleSet, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	next, err := parseACLFileFor(a.style, name)
+	next, err := a.parse(name)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +146,7 @@ func (a *accessRules) reload(name string) error {
 // more often a failed copy than an intent to allow everything.
 func (a *accessRules) next(name string) (*ruleSet, error) {
 	current, lost := a.current.Load(), a.lost.Load()
-	next, err := parseACLFileFor(a.style, name)
+	next, err := a.parse(name)
 	switch {
 	case err != nil:
 		return nil, err
@@ -322,6 +332,13 @@ func (e enforcer) FileRules() *acl.Rules {
 		return set.Rules
 	}
 	return e.n.acl.current.Load().Rules // as in applyClusterRules
+}
+
+func (e enforcer) PasswordFile() access.PasswordFile {
+	if m := e.n.LoadedConfig().Mosquitto(); m != nil {
+		return access.PasswordFile{Path: m.PasswordFile, Users: e.n.startupData().FileUsers}
+	}
+	return access.PasswordFile{}
 }
 
 func (e enforcer) CRLDigests() (all []string) {

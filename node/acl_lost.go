@@ -31,7 +31,7 @@ const aclRecordTimeout = 2 * time.Second
 // because only a running node can undo that value.
 func (n *Node) loadACLFile() error {
 	name := n.Config().Path(config.ACLFileKey)
-	n.acl.style = accesslist.StyleOf(n.Config())
+	n.acl.style, n.acl.cite = accesslist.StyleOf(n.Config()), n.citeMosquitto
 	_, err := n.acl.load(name)
 	if err == nil || name == n.LoadedConfig().Path(config.ACLFileKey) {
 		return err

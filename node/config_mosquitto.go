@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -20,6 +21,20 @@ func (n *Node) findFileUser(name string) (raftstore.Credential, bool) {
 	return c, exists
 }
 
+// citeMosquitto returns the citation for the rules in a file. A reload can move the operator's lines and leave that file as it is.
+func (n *Node) citeMosquitto(file string) acl.Citation {
+	if n.LoadedConfig().Mosquitto() == nil {
+		return nil
+	}
+	return func(line, topic int, isPublish bool) string {
+		cfg := n.LoadedConfig()
+		if !cfg.IsTranslatedFile(config.ACLFileKey) || cfg.Path(config.ACLFileKey) != file {
+			return ""
+		}
+		return cfg.Mosquitto().CiteRule(line, topic, isPublish)
+	}
+}
+
 // applyPasswordFile disconnects the clients that the reloaded password file does not admit. previous is the configuration before the reload.
 func (n *Node) applyPasswordFile(ctx context.Context, previous *config.Config) error {
 	m := n.LoadedConfig().Mosquitto()
@@ -30,6 +45,7 @@ func (n *Node) applyPasswordFile(ctx context.Context, previous *config.Config) e
 		n.conf.passwordsSince.Store(new(time.Now()))
 	}
 	n.noteRemovedUsers(previous)
+	signal(n.acl.reloaded)
 	return n.engine.RecheckLogins(context.WithoutCancel(ctx))
 }
 

@@ -81,6 +81,11 @@ func (n controlled) Effective(ctx context.Context) bool { return n.awaitApplied(
 // Overrides implements settings.Host.
 func (n controlled) Overrides() []config.Override { return n.ownConfig().Overrides() }
 
+// RemoveImported implements settings.Host.
+func (n controlled) RemoveImported(ctx context.Context, isSelected func(key string) bool) (bool, error) {
+	return n.mgmt.services.Imports.Remove(ctx, isSelected)
+}
+
 // AutoSizes implements settings.Host.
 func (n controlled) AutoSizes() map[string]int64 {
 	return map[string]int64{"store.max_bytes": n.storeLimit.current.Load(), "store.queue_memory": n.engine.Backlog().Stats().Memory}

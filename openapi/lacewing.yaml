@@ -5188,6 +5188,8 @@ components:
         algorithm: {type: string, description: 'How the password is hashed, such as `sha256` or `bcrypt`.'}
         superuser: {type: boolean, description: Whether the user bypasses all access rules., x-go-type-skip-optional-pointer: true}
         connected: {type: boolean, description: 'Whether a client with this name is connected. It needs the parameter `state`.'}
+        file: {type: string, description: 'The password file of mosquitto that defines the user, which is then read-only. Absent for a stored user.', x-go-type-skip-optional-pointer: true}
+        hides_stored_user: {type: boolean, description: Whether a stored user has the name of this user of a file. A deletion removes only the stored user., x-go-type-skip-optional-pointer: true}
 
     DeviceUsers:
       type: object
@@ -5197,6 +5199,7 @@ components:
         total: {type: integer, description: Number of users that match.}
         next: {type: string, description: The cursor of the next page. Absent on the last page., x-go-type-skip-optional-pointer: true}
         plugin_loaded: {type: boolean, description: Whether the responding node checks logins against these users.}
+        file: {type: string, description: 'The password file of the responding node, if it runs a `mosquitto.conf` that has one.', x-go-type-skip-optional-pointer: true}
       example: {items: [{name: pump1, algorithm: sha256}], total: 1, plugin_loaded: true}
 
     DeviceUserNames:
@@ -5648,6 +5651,7 @@ components:
         file_source: {type: string, description: 'Where `file_value` is set, such as a file and line or an environment variable. Empty for a default.'}
         conflict: {type: boolean, description: 'Whether the file, the environment or a flag sets a different value.'}
         inherited: {type: boolean, description: 'True if no command has set the value, and the node took it from the members when it joined.', x-go-type-skip-optional-pointer: true}
+        imported: {type: boolean, description: 'True if `lacewing migrate` has stored the value. `DELETE /overrides` removes it.', x-go-type-skip-optional-pointer: true}
       example: {key: mqtt.allow_anonymous, node: lacewing@10.0.0.1, value: 'true', scope: cluster, file_value: 'false', file_source: '/etc/lacewing/lacewing.conf:3', conflict: true}
 
     Overrides:

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -255,9 +256,13 @@ func (s *session) credentialCommands(api credentialAPI) []*cobra.Command {
 			if err != nil {
 				return requirePlugin(api.plugin, err)
 			}
-			p := s.table(cmd, "no "+api.kind+"s", api.column)
+			sources, columns := s.fetchFileUsers(cmd, api.stored), []string{api.column}
+			if len(sources) > 0 {
+				columns = append(columns, "SOURCE")
+			}
+			p := s.table(cmd, "no "+api.kind+"s", columns...)
 			for _, name := range a.Value {
-				if err := p.row(name, name); err != nil {
+				if err := p.row(name, []any{name, cmp.Or(sources[name], "stored")}[:len(columns)]...); err != nil {
 					return err
 				}
 			}
@@ -266,5 +271,23 @@ func (s *session) credentialCommands(api credentialAPI) []*cobra.Command {
 		s.addCredential(api),
 		withAliases(s.updateCredential(api), "passwd"),
 		withAliases(s.deleteCredential(api), "del"),
+	}
+}
+
+// fetchFileUsers describes the source of each user of a password file. A failure only omits that column.
+func (s *session) fetchFileUsers(cmd *cobra.Command, kind lacewing.DeviceUserKind) map[string]string {
+	sources, params := map[string]string{}, &lacewing.ListDeviceUsersParams{Kind: &kind, Limit: new(1000)}
+	for {
+		a, _ := apiclient.Fetch[lacewing.DeviceUsers](s.Lacewing.ListDeviceUsers(cmd.Context(), params))
+		for _, u := range a.Value.Items {
+			if u.HidesStoredUser {
+				sources[u.Name] = u.File + " (read-only, hides a stored user)"
+			} else if u.File != "" {
+				sources[u.Name] = u.File + " (read-only)"
+			}
+		}
+		if params.Cursor = &a.Value.Next; a.Value.Next == "" || a.Value.File == "" {
+			return sources
+		}
 	}
 }

@@ -4,7 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
+	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -66,6 +69,7 @@ func (s *session) sessionsCommand() *cobra.Command {
 				return fmt.Errorf("unknown argument %q; use persistent or transient", args[0])
 			}
 			p := s.table(cmd, "no sessions", "CLIENT", "CLEAN", "CREATED", "EXPIRY", "SUBSCRIPTIONS", "INFLIGHT", "QUEUE", "DROPPED", "DELIVERED", "NODE")
+			limitOf := s.queueLimits(cmd)
 			return printPages(p, limit, func(page, size int) ([]v3.SessionRow, int, error) {
 				a, err := apiclient.Fetch[v3.SessionPage](s.V3.ListSessions(cmd.Context(), &v3.ListSessionsParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
@@ -73,13 +77,44 @@ func (s *session) sessionsCommand() *cobra.Command {
 				if len(args) > 0 && r.CleanStart != (args[0] == "transient") {
 					return errSkipRow
 				}
+				queue := fmt.Sprint(r.MqueueLen)
+				if r.MaxMqueue = limitOf(r); r.MaxMqueue > 0 {
+					queue += fmt.Sprint("/", r.MaxMqueue)
+				}
 				return p.row(r, r.ClientId, r.CleanStart, r.CreatedAt, r.ExpiryInterval, r.SubscriptionsCount,
-					fmt.Sprintf("%d/%d", r.InflightLen, r.MaxInflight), fmt.Sprintf("%d/%d", r.MqueueLen, r.MaxMqueue), r.MqueueDropped, r.DeliverMsg, r.Node)
+					fmt.Sprintf("%d/%d", r.InflightLen, r.MaxInflight), queue, r.MqueueDropped, r.DeliverMsg, r.Node)
 			})
 		}), &limit),
 		leaf("show <clientid>", "Show the session of a client", s.sessionsShow),
 		s.sessionsDelete(),
 	)
+}
+
+// emqQueueLimit is what the v3 API reports for a short queue without a stated limit.
+const emqQueueLimit = 1000
+
+// queueLimits returns a function that gives the stated limit of a session's queue, or 0. It asks for a single session only if a zone
+// states the number that the v3 API also uses for no limit.
+func (s *session) queueLimits(cmd *cobra.Command) func(v3.SessionRow) int64 {
+	isAmbiguous := sync.OnceValue(func() bool {
+		settings, err := s.fetchSettings(cmd)
+		return err != nil || slices.ContainsFunc(settings, func(r setting) bool {
+			return strings.HasSuffix(r.Key, ".max_mqueue_len") && !r.Auto && r.Value == fmt.Sprint(emqQueueLimit)
+		})
+	})
+	return func(r v3.SessionRow) int64 {
+		switch {
+		case r.MaxMqueue != emqQueueLimit:
+			return r.MaxMqueue
+		case !isAmbiguous():
+			return 0
+		}
+		client, err := apiclient.Fetch[lacewing.ClientDetail](s.Lacewing.GetClient(cmd.Context(), apiclient.Segment(r.ClientId)))
+		if err == nil && client.Value.MaxQueue == nil {
+			return 0
+		}
+		return r.MaxMqueue
+	}
 }
 
 // sessionsShow prints a session as the v3 API reports it, but with the real limit of its queue. That API reports EMQ's default.

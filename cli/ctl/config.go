@@ -27,7 +27,7 @@ func (s *session) configCommand() *cobra.Command {
 		leaf("get <key>", "Print the current value of a key", s.configGet),
 		s.withForce(s.configSet()),
 		s.withForce(s.configUnset()),
-		leaf("overrides", "List the keys that were changed at runtime", s.configOverrides),
+		leaf("overrides", "List the keys that were changed at runtime or imported", s.configOverrides),
 	), "configs")
 }
 
@@ -289,7 +289,7 @@ func (s *session) trySettings(cmd *cobra.Command, change lacewing.OverridesChang
 
 func (s *session) configUnset() *cobra.Command {
 	var plugin, nodeName string
-	c := leaf("unset [key...]", "Undo a runtime change, so that the configuration file applies again", func(cmd *cobra.Command, args []string) error {
+	c := leaf("unset [key...]", "Remove a runtime or imported value, so that the configuration file applies", func(cmd *cobra.Command, args []string) error {
 		if (len(args) == 0) == (plugin == "") {
 			return errors.New("give either a key or --plugin; to see the runtime changes, run: lacewing ctl config overrides")
 		}
@@ -338,6 +338,8 @@ func (s *session) configOverrides(cmd *cobra.Command, _ []string) error {
 		scope := o.Scope
 		if o.Inherited {
 			scope = "inherited"
+		} else if o.Imported {
+			scope = config.ImportedSource
 		}
 		if err := p.row(o, o.Key, o.Node, orDash(&o.Value), scope, orDash(&o.FileValue), cmp.Or(o.FileSource, "default")); err != nil {
 			return err

@@ -83,7 +83,7 @@ func (s *session) deleteCredential(api credentialAPI) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if hadRules && a.Value.Deleted > 0 {
+		if hadRules && a.Value.Deleted > 0 && !s.hasAccessList(cmd, args[0]) {
 			note(cmd, "the user's access rules were deleted too, so they do not restrict a new user with this name")
 		}
 		return s.reportDeletion(cmd, api.kind, request, a)

@@ -13,8 +13,10 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
+	"github.com/lacewing-mqtt/lacewing/cli/migrate/mosquitto"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/control"
+	"github.com/lacewing-mqtt/lacewing/internal/shell"
 )
 
 // callTimeout limits each call to the node.
@@ -27,6 +29,9 @@ func (o *options) run(cmd *cobra.Command, sources []string) error {
 	ctx := cmd.Context()
 	node, state, err := o.connect(ctx)
 	if err != nil {
+		return err
+	}
+	if err := refuseOwnFiles(state, sources); err != nil {
 		return err
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "reading the source")
@@ -42,6 +47,17 @@ func (o *options) run(cmd *cobra.Command, sources []string) error {
 		return errors.Join(err, printJSON(cmd.OutOrStdout(), r))
 	}
 	return errors.Join(err, r.print(cmd.OutOrStdout()))
+}
+
+// refuseOwnFiles keeps mosquitto's files from a node that runs such files. The stored users would outlive their lines, and the sessions
+// would get a second set of subscriptions.
+func refuseOwnFiles(state api.ImportStatus, sources []string) error {
+	for _, n := range state.Nodes {
+		if n.MosquittoConf != "" && slices.ContainsFunc(sources, mosquitto.Is) {
+			return fmt.Errorf("nothing was changed, because node %s already runs mosquitto's files; to leave them, run: lacewing config translate %s", n.Node, shell.Quote(n.MosquittoConf))
+		}
+	}
+	return nil
 }
 
 // connect locates the node and fetches the migration status.

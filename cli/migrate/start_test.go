@@ -640,7 +640,7 @@ func TestPrintedTranslationIsEquivalent(t *testing.T) {
 			got[change.Key] = change.New
 		}
 	}
-	if want := (keys{config.EMQX5Key: "off", config.ACLFileKey: "acl.conf", "rule.copy.sql": `SELECT * FROM "in/#"`, "rule.copy_2.sql": `SELECT * FROM "in/#"`}); !maps.Equal(got, want) {
+	if want := (keys{config.EMQX5Key: "off", config.ACLFileKey: "acl.conf", config.MatchDollarKey: "false", "rule.copy.sql": `SELECT * FROM "in/#"`, "rule.copy_2.sql": `SELECT * FROM "in/#"`}); !maps.Equal(got, want) {
 		t.Errorf("the files differ in %q, want %q", got, want)
 	}
 	if text, err := os.ReadFile(own.Path(config.ACLFileKey)); err != nil || !strings.Contains(string(text), "{deny, all") {

@@ -413,6 +413,24 @@ var (
 		Cause:  "The node replaces EMQX 5 or 6, and ignores access restrictions of EMQ 2 or 3.",
 		Advice: "[What is read](../guides/emqx.md#what-is-read)",
 	})
+	ACLFileReplaced = declare("acl_file_replaced", Definition{
+		Severity: Warning, Title: "The ACL file of mosquitto is not in effect",
+		Page:   "acl",
+		Cause:  "The node runs a `mosquitto.conf` with an ACL file, and rules for the cluster have replaced that file.",
+		Advice: "Return to the file with `lacewing ctl acl rollback 0`, or [leave mosquitto's files](../guides/mosquitto.md#leaving-mosquittos-files)",
+	})
+	UserHidden = declare("user_hidden", Definition{
+		Severity: Warning, Title: "The password file hides a stored user",
+		Page:   "devices",
+		Cause:  "A stored user has a name of mosquitto's password file. Its password would apply if that line were removed.",
+		Advice: "Delete the stored user with `lacewing ctl users delete`, which keeps its sessions and the user of the file",
+	})
+	UserOutlivesFile = declare("user_outlives_file", Definition{
+		Severity: Critical, Title: "A user that was removed from the password file can still log in",
+		Page:   "devices",
+		Cause:  "A stored user has the name of a line that was removed from mosquitto's password file.",
+		Advice: "Delete the stored user with `lacewing ctl users delete`, or give it a new password",
+	})
 	PublicSecret = declare("public_secret", Definition{
 		Severity: Critical, Title: "A publicly known secret is in effect",
 		Page:   "settings",

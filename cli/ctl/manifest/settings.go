@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -22,7 +23,8 @@ import (
 // Earlier releases stored copies of all keys of a plugin on each node. Those copies change nothing, so they are not pruned.
 type runtimeSettings struct {
 	stored    map[string]override
-	effective map[string]string // the values on the responding node
+	imported  map[string]override // the values of lacewing migrate, which are never pruned
+	effective map[string]string   // the values on the responding node
 	// inFile has, by plugin, the nodes whose own configuration is known to set one of its keys.
 	inFile map[string]map[string]bool
 }
@@ -54,7 +56,14 @@ func (s *runtimeSettings) read(ctx context.Context, c *cluster) error {
 	}
 	rows := all.Value.Items
 	s.stored, s.effective, s.inFile = map[string]override{}, map[string]string{}, map[string]map[string]bool{}
+	s.imported = map[string]override{}
 	for _, r := range rows {
+		if r.Imported {
+			o := override{Override: r, reported: r.Value, nodes: s.imported[r.Key].nodes + 1}
+			o.Value = maskTokens(r.Key, r.Value)
+			s.imported[r.Key] = o
+			continue
+		}
 		if r.Inherited { // it comes from a file, and apply would turn it into a command
 			continue
 		}
@@ -142,6 +151,7 @@ func (s *runtimeSettings) export(e *exporter) *yaml.Node {
 			configured[key.Plugin] = true
 		}
 	}
+	s.exportImported(e, values)
 	// Some defaults, such as an ACL query, are off because the plugin's configuration omits them. The file says so.
 	for _, key := range e.defaults.Table().Keys() {
 		if o, set := s.stored[key.Name]; key.Sole && configured[key.Plugin] && (!set || o.isRedundant) && !strings.Contains(key.Name, "$") && s.effective[key.Name] == "" {
@@ -151,6 +161,25 @@ func (s *runtimeSettings) export(e *exporter) *yaml.Node {
 	s.warnOfOmittedGuards(e, values)
 	e.moved, e.declared = s.findMoved(e.cluster, values), s.findUndefined(e.cluster, values)
 	return e.settings("", values)
+}
+
+// exportImported adds the imported settings that apply can set to values.
+func (s *runtimeSettings) exportImported(e *exporter, values map[string]string) {
+	var omitted []string
+	for _, name := range slices.Sorted(maps.Keys(s.imported)) {
+		o := s.imported[name]
+		key, _, _ := e.defaults.Table().Lookup(name)
+		isCopy := config.NamesInputFile(name) && filepath.Base(filepath.Dir(o.Value)) == config.ImportedSource
+		if _, isStored := s.stored[name]; isStored || isCopy || o.nodes < len(e.nodes) || !key.Hot && key.Plugin == "" {
+			omitted = append(omitted, name)
+		} else {
+			values[name] = o.Value
+		}
+	}
+	if len(omitted) > 0 {
+		e.warn("these imported settings are not exported, because they name a file in the data directory, need a restart, or differ between the nodes: %s; "+
+			"to see their values, run: lacewing ctl config overrides", strings.Join(omitted, ", "))
+	}
 }
 
 // jointEdit collects changes that must be accepted together, such as those to the keys of one plugin.
@@ -315,7 +344,11 @@ func (p settingsPlan) edit(plugin string, line int) *jointEdit {
 
 func (p settingsPlan) planKey(written string, v *value) {
 	key, name, known := p.defaults.Table().Lookup(written)
-	o, isCore := p.stored[name], key.Plugin == ""
+	o, isStored := p.stored[name]
+	if !isStored {
+		o = p.imported[name]
+	}
+	isCore := key.Plugin == ""
 	isNew := isCore && !p.hasInstance(key, name)
 	_, hasAddress := p.given[config.ListenerOf(name)]
 	switch {

@@ -298,7 +298,8 @@ func (v *reader5) setVersion(version string) error {
 }
 
 // locate5 resolves a path from the configuration, and returns "" if the file is not found.
-func (v *reader5) locate5(name string) string {
+func (v *reader5) locate5(name string) (path string) {
+	defer func() { v.noteInput(path) }()
 	for _, prefix := range []string{"data/", "/var/lib/emqx/", "/opt/emqx/data/", v.config.at("node").text("data_dir") + "/"} {
 		if rest, ok := strings.CutPrefix(name, prefix); ok && v.data != "" && exists(filepath.Join(v.data, rest)) {
 			return filepath.Join(v.data, rest)
@@ -308,6 +309,13 @@ func (v *reader5) locate5(name string) string {
 		return ""
 	}
 	return v.locate(strings.NewReplacer("${EMQX_ETC_DIR}/", "etc/", "$EMQX_ETC_DIR/", "etc/").Replace(name))
+}
+
+// noteInput records a file that a start reads, so that a backup lists it.
+func (v *reader5) noteInput(path string) {
+	if v.start != nil && path != "" && !isDir(path) {
+		v.start.Inputs = append(v.start.Inputs, path)
+	}
 }
 
 // mergeLayers reads the layers that lie in the directories, and merges all layers into v.config.
@@ -357,6 +365,7 @@ func (v *reader5) parseLayers() error {
 			file := v.locate5(name)
 			if near := filepath.Join(filepath.Dir(l.path), name); l.path != "" && exists(near) {
 				file = near
+				v.noteInput(near)
 			}
 			if file != "" || required {
 				return readText(file, maxFile)

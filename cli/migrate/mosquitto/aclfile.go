@@ -10,13 +10,14 @@ import (
 func (r *reader) aclFile(p *policy, file, text string) {
 	owner, count := &p.anonymous, 0
 	for n, line := range lines(text) {
+		place := fmt.Sprintf("%s:%d: %.200s", file, n, line)
 		switch word, rest := cutWord(line); {
 		case word == "user" && rest != "":
 			if p.users[rest] == nil {
 				p.users[rest] = &rights{}
 			}
 			owner = p.users[rest]
-		case word == "topic" && owner.addLine(rest, false), word == "pattern" && p.patterns.addLine(rest, true):
+		case word == "topic" && owner.addLine(rest, false, place), word == "pattern" && p.patterns.addLine(rest, true, place):
 			count++
 		default: // the line may have been meant to deny a topic, or to start another user's rules
 			p.partial = true
@@ -32,7 +33,7 @@ func (r *reader) aclFile(p *policy, file, text string) {
 }
 
 // addLine parses "[ACCESS] FILTER", and reports whether it is valid.
-func (u *rights) addLine(s string, pattern bool) bool {
+func (u *rights) addLine(s string, pattern bool, place string) bool {
 	access, filter := cutWord(s)
 	if filter == "" {
 		access, filter = "readwrite", access
@@ -40,7 +41,7 @@ func (u *rights) addLine(s string, pattern bool) bool {
 	if !validFilter(filter) {
 		return false
 	}
-	e := entry{allow: access != "deny", filter: filter, pattern: pattern}
+	e := entry{allow: access != "deny", filter: filter, pattern: pattern, origin: origin{place, place}}
 	switch access {
 	case "read":
 		u.read = append(u.read, e)

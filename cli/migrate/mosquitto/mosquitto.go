@@ -51,6 +51,7 @@ type reader struct {
 	names     map[string]bool // every username in the password files; true if the user is migrated
 	bindings  int             // users that dynamic security binds to a client ID
 	policy    *policy         // nil if there are no access rules
+	citations *citations      // of inv.Rules
 	bridgeIDs map[string]bool // client IDs of the local sessions of mosquitto's own bridges
 }
 
@@ -58,7 +59,7 @@ func newReader(dir string, table *config.Table) *reader {
 	return &reader{
 		inv:   &inventory.Inventory{Broker: "mosquitto", Settings: map[string]string{}, Files: map[string][]byte{}, Paths: map[string]string{}},
 		table: table, dir: dir, now: time.Now(),
-		rows: map[inventory.Row]int{}, names: map[string]bool{}, bridgeIDs: map[string]bool{},
+		rows: map[inventory.Row]int{}, names: map[string]bool{}, bridgeIDs: map[string]bool{}, citations: &citations{},
 	}
 }
 

@@ -26,6 +26,24 @@ const (
 var inputs = strings.Fields(`password_file acl_file certfile keyfile cafile crlfile bridge_certfile bridge_keyfile bridge_cafile
 	plugin_opt_config_file plugin_opt_password_file plugin_opt_acl_file`)
 
+// noteInput records a file or directory that a start has read, so that a backup lists it.
+func (r *reader) noteInput(path string) {
+	if r.start != nil {
+		r.start.Inputs = append(r.start.Inputs, path)
+	}
+}
+
+// nameFiles returns the paths of those names that are not empty, for a message.
+func (r *reader) nameFiles(names ...string) string {
+	var paths []string
+	for _, name := range names {
+		if name != "" {
+			paths = append(paths, r.locate(name))
+		}
+	}
+	return strings.Join(paths, " or ")
+}
+
 // Needs returns the paths that the configuration names, apart from the data directory. They need not exist.
 func (d *Deployment) Needs() (all []Need) {
 	d.mu.Lock()

@@ -15,6 +15,7 @@ type entry struct {
 	literal     bool // matches only a subscription with exactly this filter
 	overlap     bool // denies every subscription that overlaps the filter
 	noWildcards bool // does not allow subscriptions with wildcards
+	origin      origin
 }
 
 // rights holds the access rules of one user.

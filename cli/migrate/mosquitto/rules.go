@@ -27,11 +27,12 @@ const (
 // rules generates the acl.conf. anonymous says whether a listener with rules accepts anonymous clients.
 func (r *reader) rules(anonymous bool) {
 	if r.policy == nil {
+		r.citations.fallback = builtInRule
 		r.inv.Rules, r.inv.RulesAllowAll = allowAll, true
 		r.whole(inventory.Rules, "no acl_file", 1, "all clients may use all topics, as in mosquitto")
 		return
 	}
-	r.inv.Rules = denyAll
+	r.inv.Rules, r.citations.fallback = denyAll, r.policy.describeDenial()
 	if r.policy.partial {
 		r.missing(inventory.Rules, allRules, 1, "some of mosquitto's access control cannot be read, so acl.conf denies everything",
 			"resolve the files and plugins that were not migrated, or write acl.conf by hand")
@@ -92,11 +93,13 @@ func (w *ruleWriter) writePolicy(p *policy, anonymous bool) {
 	w.policy, w.roots = p, roots(lists...)
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		if validName(name) {
+			w.beginParagraph()
 			w.writeUser(name)
 		} else {
 			w.left(inventory.Rules, "users whose name is not UTF-8", 1, "no client can have such a name", "")
 		}
 	}
+	w.beginParagraph()
 	w.user = ""
 	hasOwn := len(p.anonymous.read)+len(p.anonymous.write) > 0
 	if anonymous && hasOwn {
@@ -112,6 +115,13 @@ func (w *ruleWriter) writePolicy(p *policy, anonymous bool) {
 	}
 	w.writeWithoutPatterns("all", rights{})
 	w.write("all", p.patterns)
+}
+
+// beginParagraph sets the following rules apart, for the people who edit the result of config translate.
+func (w *ruleWriter) beginParagraph() {
+	if w.start != nil && !strings.HasSuffix(w.text.String(), "\n\n") {
+		w.text.WriteString("\n")
+	}
 }
 
 // writeWithoutPatterns gives only their own rules to those clients of who that have a wildcard in a name.
@@ -155,6 +165,7 @@ func (w *ruleWriter) writeOpenListeners() {
 		if !l.hasRules() {
 			who := "{zone, " + quote(w.listenerName(i)) + "}"
 			w.list(who, "publish", []entry{{allow: true, filter: bridgeState}, {filter: "$SYS/#"}, {filter: "$share/#"}})
+			w.citations.add(w.text.String(), []origin{{builtInRule, builtInRule}})
 			fmt.Fprintf(&w.text, "{allow, %s, pubsub, all}.\n", who)
 		}
 	}
@@ -189,7 +200,14 @@ func (u *rights) has(test func(entry) bool) bool {
 
 func (w *ruleWriter) write(who string, u rights) {
 	publish, subscribe := w.publish(u), w.subscribe(u)
-	if slices.Equal(publish, subscribe) {
+	isSame := func(a, b entry) bool {
+		a.origin = b.origin
+		return a == b
+	}
+	if slices.EqualFunc(publish, subscribe, isSame) {
+		for i := range publish {
+			publish[i].origin.read = subscribe[i].origin.read
+		}
 		w.list(who, "pubsub", publish)
 		return
 	}
@@ -203,7 +221,9 @@ func (w *ruleWriter) denyRest(who string) { w.list(who, "pubsub", []entry{{filte
 // list writes one rule for each run of entries with the same verdict.
 func (w *ruleWriter) list(who, action string, list []entry) {
 	var topics []string
+	var origins []origin
 	for i, e := range list {
+		origins = append(origins, w.policy.originOf(e))
 		filter := quote(strings.ReplaceAll(e.filter, "${", "${$}{")) // literal text in mosquitto, a placeholder in acl.conf
 		if e.literal {
 			topics = append(topics, "{eq, "+quote(e.filter)+"}")
@@ -219,8 +239,9 @@ func (w *ruleWriter) list(who, action string, list []entry) {
 		if e.allow {
 			verdict = "allow"
 		}
+		w.citations.add(w.text.String(), origins)
 		fmt.Fprintf(&w.text, "{%s, %s, %s, [%s]}.\n", verdict, both(w.zone, who), action, strings.Join(topics, ", "))
-		topics = nil
+		topics, origins = nil, nil
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 func TestBracesInTopicStayLiteral(t *testing.T) {
-	var w ruleWriter
+	w := ruleWriter{reader: newReader("", table)}
 	w.list("all", "publish", []entry{{filter: "a/${site}", allow: true}})
 	rules, err := acl.Parse("acl.conf", strings.NewReader(w.text.String()))
 	if err != nil {

@@ -73,6 +73,10 @@ func (r *reader) security() {
 	if text, ok := r.readAuthFile(inventory.Users, g.passwords); ok {
 		r.passwords(g.passwords, text)
 	}
+	if r.start != nil {
+		r.start.Mosquitto.PasswordFile, r.start.Mosquitto.ACLFile = r.nameFiles(g.passwords, g.dynsec), r.nameFiles(g.acl, g.dynsec)
+		r.start.Mosquitto.CiteRule = r.citations.cite
+	}
 	if g.acl != "" && g.dynsec != "" {
 		r.changed(inventory.Rules, g.acl, 0, "applies only to users that are not defined in dynamic security", "")
 	}
@@ -88,6 +92,7 @@ func (r *reader) readAuthFile(kind inventory.Kind, name string) (string, bool) {
 		return "", false
 	}
 	text, err := readText(r.locate(name))
+	r.noteInput(r.locate(name))
 	if err != nil {
 		r.unreadable(kind, name, err)
 		if kind == inventory.Rules {

@@ -98,6 +98,7 @@ func (r *reader) importPEM(name, key string, read func(path string) ([]byte, err
 		r.unreadable(inventory.Certificates, name, err)
 		return
 	}
+	r.noteInput(path)
 	if info, err := os.Stat(path); err == nil && !info.IsDir() && r.inv.Files[key] == nil {
 		r.inv.Paths[key] = path
 		r.whole(inventory.Certificates, name, 1, "becomes "+key)

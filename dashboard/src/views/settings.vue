@@ -30,6 +30,7 @@ const group = parameter<Group>('group', 'mqtt', Object.keys(s.groups))
 const { data, error, refresh } = poll(async (signal) => (node.value ? (await fetchSettings(node.value, signal)).filter((row) => row.key !== row.pattern) : undefined), 30, [node])
 
 const atRuntime = (row: Setting) => ['cluster', 'node', 'plugin'].includes(row.origin)
+const isImported = (row: Setting) => row.source === 'imported'
 const prefixes: [RegExp, Group][] = [[/^(mqtt\.(?!sn\.)|acl_|broker\.|retainer\.)/, 'mqtt'], [/^zone\./, 'zones'], [/^listener\./, 'listeners'], [/^(cluster|store)\./, 'cluster'], [/^(management|dashboard|audit)\./, 'management']]
 function belongs(row: Setting, to: Group): boolean {
 	if (to === 'changed') return row.origin !== 'default'
@@ -73,7 +74,7 @@ const edit = (row: Setting) =>
 const reset = (row: Setting) =>
 	ask({
 		title: s.reset_title(row.key),
-		text: row.origin === 'node' ? s.reset_node_means : row.overridden === undefined ? s.reset_means : s.reset_to(normalize(row.type, row.overridden)),
+		text: isImported(row) ? s.reset_imported : row.origin === 'node' ? s.reset_node_means : row.overridden === undefined ? s.reset_means : s.reset_to(normalize(row.type, row.overridden)),
 		action: s.reset,
 		warn: () => findChange(row),
 		async run() {
@@ -117,7 +118,7 @@ const columns: Column<Setting>[] = [
 				</template>
 				<template #origin="{ row }">
 					<span v-if="row.origin === 'default'" class="quiet">{{ s.origins.default }}</span>
-					<Badge v-else :class="{ info: atRuntime(row) }" :title="row.source">{{ s.origins[row.origin] ?? row.origin }}</Badge>
+					<Badge v-else :class="{ info: atRuntime(row) }" :title="row.source">{{ isImported(row) ? s.origins.imported : (s.origins[row.origin] ?? row.origin) }}</Badge>
 				</template>
 				<template v-if="can('admin')" #actions="{ row }">
 					<!-- A listener is changed only in its form, which asks before it disconnects clients. -->

@@ -6,7 +6,6 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/fold"
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -35,8 +34,12 @@ func (s *Service) Credentials(ctx context.Context, kind CredentialKind) ([]strin
 	if err := s.RequirePlugin(ctx, kind); err != nil {
 		return nil, err
 	}
-	rows, _ := s.cluster.Store.View().Credentials(string(kind), 0, -1)
-	return conv.Map(rows, func(c raftstore.Credential) string { return c.ID }), nil
+	names := []string{}
+	s.directoryOf(kind).each("", func(c raftstore.Credential) bool {
+		names = append(names, c.ID)
+		return true
+	})
+	return names, nil
 }
 
 // Credential returns the stored hash of one password, without its salt. Errors: UnknownPlugin, CredentialUnknown.
@@ -44,7 +47,7 @@ func (s *Service) Credential(ctx context.Context, kind CredentialKind, id string
 	if err := s.RequirePlugin(ctx, kind); err != nil {
 		return "", err
 	}
-	c, found := s.cluster.Store.View().Credential(string(kind), id)
+	c, found := s.directoryOf(kind).find(id)
 	if !found {
 		return "", admin.FailOn(admin.CredentialUnknown, id, "credential not found")
 	}

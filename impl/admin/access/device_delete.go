@@ -45,9 +45,9 @@ func (s *Service) endSessions(ctx context.Context, r retirement) (ended engine.S
 		return ended, err
 	}
 	// A name that has been enrolled again meanwhile may already have the session of its new device.
-	view := s.cluster.Store.View()
+	users := s.directoryOf(r.Kind)
 	names := slices.DeleteFunc(slices.Clone(r.Names), func(name string) bool {
-		_, exists := view.Credential(string(r.Kind), name)
+		_, exists := users.find(name)
 		return exists
 	})
 	if ended, err = s.cluster.Engine.EndSessionsOf(ctx, r.Kind.account(), names); err != nil {
@@ -63,7 +63,8 @@ func (s *Service) endSessions(ctx context.Context, r retirement) (ended engine.S
 // stay too, as in EMQ and EMQX. Error: *[MissingError].
 func (s *Service) DeleteDeviceUser(ctx context.Context, kind CredentialKind, name string, keepRules bool) error {
 	// The APIs that keep the rules cannot see the empty list that a deleted one leaves, so that list goes with its user.
-	if l := s.cluster.Store.View().AccessList(name); keepRules && (l == nil || !l.IsDeleted()) {
+	l, isInFile := s.cluster.Store.View().AccessList(name), s.directoryOf(kind).file.has(name)
+	if keepRules && (l == nil || !l.IsDeleted()) && !isInFile {
 		audit.Target(ctx, string(kind)+" "+name)
 		err := s.cluster.Store.DeleteCredential(ctx, string(kind), name)
 		if err == nil {
@@ -79,27 +80,47 @@ func (s *Service) DeleteDeviceUser(ctx context.Context, kind CredentialKind, nam
 	return err
 }
 
-// DeleteDeviceUsers deletes the named users that exist, with the access rules of their usernames. It can be repeated. Errors: BadParam,
-// Forbidden, Conflict.
+// DeleteDeviceUsers deletes the named users that exist, with the access rules of their usernames. It can be repeated. Of a user of
+// the password file, it deletes only a stored copy. Errors: BadParam, Forbidden, Conflict.
 func (s *Service) DeleteDeviceUsers(ctx context.Context, kind CredentialKind, r api.DeviceUserNames) (out api.DeviceUsersDeleted, err error) {
 	store, names := s.cluster.Store, slices.Compact(slices.Sorted(slices.Values(r.Names)))
 	admin.CatchUp(ctx, store.Sync) // for the count; without a leader, the deletion fails anyway
-	view := store.View()
+	audit.Target(ctx, string(kind)+" "+strings.Join(names, " "))
+	users := s.directoryOf(kind)
+	var hidden []string
 	for _, name := range names {
-		if _, exists := view.Credential(string(kind), name); exists {
-			out.Deleted++
+		if !users.isStored(name) {
+			if err := users.file.refuse(name); err != nil {
+				return out, err
+			}
+			continue
+		}
+		if out.Deleted++; users.file.has(name) {
+			hidden = append(hidden, name)
 		}
 	}
-	audit.Target(ctx, string(kind)+" "+strings.Join(names, " "))
+	names = slices.DeleteFunc(names, users.file.has)
+	if len(hidden) > 0 {
+		admin.Warn(ctx, "only the stored copy is deleted; user %.100q is still defined in %s, and keeps its sessions and rules", hidden[0], users.file.Path)
+	}
 	if r.DryRun {
 		audit.DryRun(ctx)
 		out.PendingNodes = []string{}
-		if r.EndSessions {
+		if r.EndSessions && len(names) > 0 {
 			askNodes(ctx, s.cluster, askCountSessions.With(retirement{Kind: kind, Names: names}), &out)
 		}
 		return out, nil
 	}
-	audit.Change(ctx, nil, map[string]any{"names": len(names), "deleted": out.Deleted, "end_sessions": r.EndSessions})
+	audit.Change(ctx, nil, map[string]any{"names": len(names) + len(hidden), "deleted": out.Deleted, "end_sessions": r.EndSessions})
+	if len(hidden) > 0 {
+		if err := store.DeleteDeviceUsers(ctx, string(kind), hidden, raftstore.Deletion{}); err != nil {
+			return out, admin.FeatureError(err)
+		}
+	}
+	if len(names) == 0 {
+		out.PendingNodes = s.cluster.ConfirmAccess(ctx)
+		return out, nil
+	}
 
 	// A client without its list could use every topic. The list therefore stays until the nodes have disconnected the user's clients.
 	how := raftstore.Deletion{Lists: kind == ByUsername, DropsWills: r.EndSessions}

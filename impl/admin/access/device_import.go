@@ -208,7 +208,7 @@ func (u UserImports) Import(ctx context.Context, kind CredentialKind, file []byt
 // checkUsers converts the rows of a file, and checks them against the existing users.
 func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, scheme *password.Scheme, mode raftstore.Existing, noSuperusers bool) (rows []importRow, status api.DeviceUserImport, err error) {
 	status = api.DeviceUserImport{Node: s.cluster.NodeName(), State: api.UserImportChecked, Warnings: append([]string{}, f.Warnings...)}
-	view := s.cluster.Store.View()
+	view, file := s.cluster.Store.View(), s.directoryOf(kind).file
 	rows = make([]importRow, 0, len(f.Users))
 	for _, u := range f.Users {
 		c, err := importedCredential(string(kind), &u, scheme)
@@ -218,6 +218,10 @@ func (s *Service) checkUsers(kind CredentialKind, f *userfile.File, scheme *pass
 		switch {
 		case err != nil:
 			f.Fail(u.Line, "%s", strings.TrimPrefix(err.Error(), raftstore.ErrInvalid.Error()+": "))
+		case file.has(u.Name) && mode == raftstore.SkipExisting:
+			status.Skipped++
+		case file.has(u.Name):
+			f.Fail(u.Line, "%v", file.refuse(u.Name))
 		case exists && mode == raftstore.FailIfExisting:
 			f.Fail(u.Line, "%s already exists; choose whether to skip or replace existing users", kind.describe(u.Name))
 		case exists && mode == raftstore.SkipExisting:

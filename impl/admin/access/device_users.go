@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -43,12 +44,12 @@ func (s *Service) pageOfUsers(ctx context.Context, kind CredentialKind, search, 
 		return api.DeviceUsers{}, admin.Fail(admin.BadPage, "invalid cursor")
 	}
 	out := api.DeviceUsers{Items: []api.DeviceUser{}, PluginLoaded: s.RequirePlugin(ctx, kind) == nil}
-	view, from := s.cluster.Store.View(), ""
+	users, from := s.directoryOf(kind), ""
 	search = strings.ToLower(search)
 	if search == "" { // there is nothing to count
 		from = string(after)
 	}
-	view.EachCredential(string(kind), from, func(c raftstore.Credential) bool {
+	users.each(from, func(c raftstore.Credential) bool {
 		if search != "" && !strings.Contains(strings.ToLower(c.ID), search) {
 			return true
 		}
@@ -56,45 +57,42 @@ func (s *Service) pageOfUsers(ctx context.Context, kind CredentialKind, search, 
 		switch {
 		case c.ID <= string(after) || out.Next != "":
 		case len(out.Items) < limit:
-			out.Items = append(out.Items, deviceUser(c))
+			out.Items = append(out.Items, users.describe(c))
 		default:
 			out.Next = base64.RawURLEncoding.EncodeToString([]byte(out.Items[limit-1].Name))
 		}
 		return search != "" || out.Next == ""
 	})
 	if search == "" {
-		_, out.Total = view.Credentials(string(kind), 0, 0)
+		out.Total = users.count()
 	}
 	return out, nil
 }
 
-func deviceUser(c raftstore.Credential) api.DeviceUser {
-	return api.DeviceUser{Name: c.ID, Algorithm: c.Algorithm(), Superuser: c.Superuser}
-}
-
 // DeviceUser returns one user. Error: *[MissingError].
 func (s *Service) DeviceUser(kind CredentialKind, name string) (api.DeviceUser, error) {
-	c, exists := s.cluster.Store.View().Credential(string(kind), name)
+	users := s.directoryOf(kind)
+	c, exists := users.find(name)
 	if !exists {
 		return api.DeviceUser{}, deviceUserError(raftstore.ErrNotFound, kind, name)
 	}
-	return deviceUser(c), nil
+	return users.describe(c), nil
 }
 
 // DeviceUserPage returns a page of the users whose name contains like. If superuser is not nil, their flag must equal it.
 // Error: BadPage.
 func (s *Service) DeviceUserPage(kind CredentialKind, like string, superuser *bool, w admin.Window) (admin.Page[api.DeviceUser], error) {
-	view := s.cluster.Store.View()
+	users := s.directoryOf(kind)
 	return admin.PageOf(s.cluster, w, func(offset, limit int) (rows []api.DeviceUser, total int, _ error) {
-		if like == "" && superuser == nil {
-			all, total := view.Credentials(string(kind), offset, limit)
-			return conv.Map(all, deviceUser), total, nil
+		if like == "" && superuser == nil && len(users.file.Users) == 0 {
+			all, total := users.view.Credentials(string(kind), offset, limit)
+			return conv.Map(all, users.describe), total, nil
 		}
-		view.EachCredential(string(kind), "", func(c raftstore.Credential) bool {
+		users.each("", func(c raftstore.Credential) bool {
 			if strings.Contains(c.ID, like) && (superuser == nil || *superuser == c.Superuser) {
 				total++
 				if total > offset && len(rows) < limit {
-					rows = append(rows, deviceUser(c))
+					rows = append(rows, users.describe(c))
 				}
 			}
 			return true
@@ -107,7 +105,7 @@ func (s *Service) DeviceUserPage(kind CredentialKind, like string, superuser *bo
 // Errors: BadParam, Forbidden, CredentialExists, *[MissingError], Conflict.
 func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, u api.DeviceUserPassword, update bool) error {
 	audit.Target(ctx, string(kind)+" "+u.Name)
-	if err := checkTenantPrefix(s.cluster.Store.View(), u.Name); err != nil {
+	if err := cmp.Or(s.directoryOf(kind).file.refuse(u.Name), checkTenantPrefix(s.cluster.Store.View(), u.Name)); err != nil {
 		return err
 	}
 	c, err := raftstore.NewCredential(string(kind), u.Name, s.cluster.Config().String(kind.hashKey()), u.Password)
@@ -199,6 +197,9 @@ func (s *Service) storeCredential(ctx context.Context, c raftstore.Credential, f
 // connections too. Errors: *[MissingError], Conflict.
 func (s *Service) SetSuperuser(ctx context.Context, kind CredentialKind, name string, superuser, disconnect bool) error {
 	audit.Target(ctx, string(kind)+" "+name)
+	if err := s.directoryOf(kind).file.refuse(name); err != nil {
+		return err
+	}
 	if !superuser && disconnect {
 		ctx = raftstore.WithRevocation(ctx, raftstore.RevokeIfDemoted)
 	}
@@ -226,12 +227,12 @@ func deviceUserError(err error, kind CredentialKind, name string) error {
 
 // ExportDeviceUsers writes all users with their password hashes, as CSV or JSON.
 func (s *Service) ExportDeviceUsers(w io.Writer, kind CredentialKind, asJSON bool) error {
-	write, view := userfile.WriteCSV, s.cluster.Store.View()
+	write, users := userfile.WriteCSV, s.directoryOf(kind)
 	if asJSON {
 		write = userfile.WriteJSON
 	}
 	return write(w, kind.fileKind(), func(yield func(userfile.User) bool) {
-		view.EachCredential(string(kind), "", func(c raftstore.Credential) bool {
+		users.each("", func(c raftstore.Credential) bool {
 			return yield(userfile.User{Name: c.ID, Hash: c.HashText(), Superuser: c.Superuser})
 		})
 	})

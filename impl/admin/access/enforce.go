@@ -38,6 +38,8 @@ type Enforcer interface {
 	FileRules() *acl.Rules
 	// RecheckSubscriptions suspends the subscriptions that the rules in effect deny.
 	RecheckSubscriptions(ctx context.Context) error
+	// PasswordFile returns the users of mosquitto's files, if the node runs any.
+	PasswordFile() PasswordFile
 	// CRLDigests returns the checksums of the certificate revocation lists.
 	CRLDigests() []string
 	// ClientCAs describes the CAs that verify client certificates, by the key of each listener that has any.

@@ -28,6 +28,7 @@ const (
 
 // ListDeviceUsers returns the page of users that the parameters select. Error: BadPage.
 func (s *Service) ListDeviceUsers(ctx context.Context, kind CredentialKind, p api.ListDeviceUsersParams) (out api.DeviceUsers, err error) {
+	defer func() { out.File = s.directoryOf(kind).file.Path }()
 	search, cursor, limit, state := conv.Deref(p.Q), conv.Deref(p.Cursor), conv.Or(p.Limit, 50), conv.Deref(p.State)
 	switch {
 	case p.Name != nil:

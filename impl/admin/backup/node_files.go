@@ -21,7 +21,7 @@ import (
 
 // File is a file outside the metadata and the message store that a node uses.
 type File struct {
-	Use  string `json:"use"`  // the key that names it, useConfig, useACL or useScript
+	Use  string `json:"use"`  // the key that names it, or one of the constants below
 	Path string `json:"path"` // on the node that used it
 	// Name is where a restore puts the ACL file or a script, as a slash-separated path within the data directory.
 	Name     string `json:"name,omitempty"`
@@ -34,6 +34,7 @@ const (
 	useConfig = "configuration file"
 	useACL    = "ACL file"
 	useScript = "Lua script"
+	useSource = "part of the configuration: " // followed by the file's name
 )
 
 const (
@@ -105,7 +106,7 @@ func (s *Service) listNamedFiles(cfg *config.Config) map[string]string {
 	paths := map[string]string{useConfig: cfg.File()}
 	addSettings := func(prefix string, settings map[string]string) {
 		for key, value := range settings {
-			if namesInputFile(key) {
+			if config.NamesInputFile(key) {
 				paths[prefix+key] = value
 			}
 		}
@@ -120,16 +121,39 @@ func (s *Service) listNamedFiles(cfg *config.Config) map[string]string {
 			addSettings("sink."+sink.Name+".", sink.Settings)
 		}
 	}
-	for _, v := range cfg.Values() {
-		if v.Row.Type == config.String && v.Key != config.ACLFileKey && namesInputFile(v.Key) {
-			paths[v.Key] = cfg.Path(v.Key)
+	maps.Copy(paths, cfg.InputFiles())
+	delete(paths, config.ACLFileKey)
+	isListed := map[string]bool{}
+	for _, path := range paths {
+		isListed[path] = true
+	}
+	for _, path := range listSources(cfg) {
+		if !isListed[path] {
+			use := useSource + filepath.Base(path)
+			for paths[use] != "" {
+				use += "'"
+			}
+			paths[use], isListed[path] = path, true
 		}
 	}
 	return paths
 }
 
-func namesInputFile(key string) bool {
-	return strings.HasSuffix(key, "file") && !strings.HasSuffix(key, "logfile") || strings.HasSuffix(key, ".pubkey") || strings.HasSuffix(key, ".xml_dir")
+// listSources returns the files that the configuration was made from: those of a translation, and those beside a main file of EMQ.
+func listSources(cfg *config.Config) []string {
+	t := cfg.Translation()
+	paths := slices.Concat(t.Files, t.Inputs)
+	loaded, _ := cfg.With(config.Overrides{}) // only an override can be invalid
+	for _, v := range loaded.Values() {
+		if v.Origin == config.OriginFile && t.Main == "" {
+			path, _, hasLine := strings.CutLast(v.Source, ":")
+			if !hasLine {
+				path = v.Source
+			}
+			paths = append(paths, path)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(paths)))
 }
 
 func exists(path string) bool {

@@ -5,6 +5,7 @@
 package imports
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -117,6 +118,9 @@ func (im *Service) ownStatus(context.Context, struct{}) (api.ImportNode, error) 
 		Revision: importRevision, AdoptApi: cfg.Has("adopt.api") && cfg.Secret("adopt.api").Reveal() != "",
 		Awaited: len(awaited), Names: append([]string{}, awaited[:min(len(awaited), maxListedClients)]...),
 		AdoptedSessions: adopted.Sessions, AdoptedMessages: adopted.Messages, AdoptFailures: adopted.Failed,
+	}
+	if cfg.Mosquitto() != nil {
+		s.MosquittoConf = cmp.Or(cfg.File(), "mosquitto.conf")
 	}
 	connectors := im.cluster.Plugins.Connectors()
 	for _, name := range im.host.OwnConfig().bridges {

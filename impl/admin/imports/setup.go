@@ -1,6 +1,7 @@
 package imports
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,6 +76,53 @@ func (im *Service) Setup(ctx context.Context, in *api.ImportSetup) (api.ImportNo
 	request.Open = true
 	all, err := callAll(ctx, im, askImportSettle, request)
 	return append(notes, all...), err
+}
+
+// Remove deletes the selected imported settings on all nodes, and reports whether there were any. A listener that only the import has
+// loses all its keys with its address. Error: Conflict.
+func (im *Service) Remove(ctx context.Context, isSelected func(key string) bool) (isFound bool, err error) {
+	im.setupMu.Lock()
+	defer im.setupMu.Unlock()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), setupTimeout) // as in Setup
+	defer cancel()
+	before, err := im.cluster.Store.Setup()
+	own, next := im.host.OwnConfig(), before
+	isRemoved := func(key string) bool {
+		l := config.ListenerOf(key)
+		return isSelected(key) || l != "" && isSelected(l) && before.Settings[l] != "" && own.String(l) == ""
+	}
+	next.Settings, next.Files = maps.Clone(before.Settings), maps.Clone(before.Files)
+	maps.DeleteFunc(next.Settings, func(key, _ string) bool { return isRemoved(key) })
+	maps.DeleteFunc(next.Files, func(key string, _ []byte) bool { return isRemoved(key) })
+	if isSelected(config.ACLFileKey) {
+		next.Rules, next.FirstRules = "", ""
+	}
+	if reflect.DeepEqual(before, next) {
+		return false, nil
+	}
+	_, hasClusterRules := im.cluster.Store.View().AccessRules()
+	endsRules := next.Rules+next.FirstRules != before.Rules+before.FirstRules
+	if endsRules && !hasClusterRules && !own.IsSet(config.ACLFileKey) {
+		err = fmt.Errorf(`the imported access rules are in use; first set %s in each node's configuration, or store rules with "lacewing ctl acl import FILE"`, config.ACLFileKey)
+	}
+	if err = cmp.Or(err, im.validate(next, true)); err != nil {
+		return true, admin.Fail(admin.Conflict, "nothing was changed: "+im.cluster.Config().Hide(err.Error()))
+	}
+	if err := im.cluster.Store.PutSetup(ctx, next); err != nil {
+		return true, err
+	}
+	notes, err := callAll(ctx, im, askImportSettle, applyRequest{Open: true})
+	if err != nil {
+		rollbackErr := im.cluster.Store.PutSetup(ctx, before)
+		_, reopenErr := callAll(ctx, im, askImportSettle, applyRequest{Open: true})
+		return true, admin.Fail(admin.Conflict, errors.Join(err, rollbackErr, reopenErr).Error())
+	}
+	for _, note := range notes {
+		if note.State == api.ImportFailed {
+			admin.Warn(ctx, "node %s has not confirmed the change: %s", note.Node, note.Why)
+		}
+	}
+	return true, nil
 }
 
 // callAll makes a call on every node and collects the notes. It fails if a node rejects the import.

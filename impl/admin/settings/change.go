@@ -151,7 +151,9 @@ func (s *Service) checkOlderNodes(ctx context.Context, p *plan) error {
 	overrides, errs := admin.OnEach(ctx, older, askOverrides.With(struct{}{}))
 	for i, n := range older {
 		for _, key := range p.written {
-			isApplied := func(o config.Override) bool { return o.Key == key && (p.Node == "" || o.Origin == config.OriginNode) }
+			isApplied := func(o config.Override) bool {
+				return o.Key == key && !o.Imported && (p.Node == "" || o.Origin == config.OriginNode)
+			}
 			if errs[i] == nil && !slices.ContainsFunc(overrides[i], isApplied) {
 				return fmt.Errorf("node %s %w that does not support this value of %s: upgrade it first", n.Name(), raftstore.ErrOlderNode, key)
 			}
@@ -166,6 +168,11 @@ func (s *Service) warnOfEffects(ctx context.Context, p *plan) {
 		admin.Warn(ctx, "these keys still have EMQ's sample values: %s; set each to your own value, or to an empty value to turn it off", strings.Join(p.samples, ", "))
 	}
 	s.warnOfValues(ctx, p)
+	for _, key := range p.Unset {
+		if _, isImported := p.imported[key]; isImported {
+			admin.Warn(ctx, "%s has an imported value; to remove that too, run: lacewing ctl config unset %[1]s", key)
+		}
+	}
 	for _, key := range p.written {
 		if strings.HasPrefix(strings.TrimSpace(p.Set[key]), config.FileScheme) {
 			admin.Warn(ctx, "%s is now that text and not the content of a file; only a node's own file, variables and flags can name a file", key)

@@ -40,7 +40,7 @@ func overridesOf(stored raftstore.Settings, node string) config.Overrides {
 	return o
 }
 
-// Overrides returns the runtime changes that are in effect on each node, sorted by key and node.
+// Overrides returns the runtime changes and the imported values that are in effect on each node, sorted by key and node.
 func (s *Service) Overrides(ctx context.Context) ([]api.Override, error) {
 	nodes, err := askOverrides.Ask(ctx, s.cluster, "", struct{}{})
 	all := []api.Override{}
@@ -48,7 +48,7 @@ func (s *Service) Overrides(ctx context.Context) ([]api.Override, error) {
 		for _, o := range n.Value {
 			all = append(all, api.Override{
 				Key: o.Key, Node: n.Node, Value: o.Value, Scope: o.Origin.String(), FileValue: o.FileValue, FileSource: o.FileSource, Conflict: o.Conflict,
-				Inherited: o.Inherited,
+				Inherited: o.Inherited, Imported: o.Imported,
 			})
 		}
 	}
@@ -68,7 +68,7 @@ func (s *Service) ClusterValues() []api.ClusterValue {
 }
 
 // UnsetConfig removes the runtime values of a key, or of all keys of a plugin. If node is not "", only the values for that node are
-// removed. Errors: *[MissingError], and those of [Service.Change].
+// removed. If there are none, it removes the imported values. Errors: *[MissingError], and those of [Service.Change].
 func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string, force bool) (out api.OverrideUnset, err error) {
 	if (key == "") == (plugin == "") {
 		return out, admin.Fail(admin.BadParam, "give either key or plugin")
@@ -93,6 +93,15 @@ func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string, for
 	out.Values = []api.NodeValue{}
 	changed, err := s.Change(ctx, c)
 	out.PendingNodes = changed.PendingNodes
+	if errors.Is(err, errNothingToUnset) && node == "" {
+		isSelected := func(name string) bool {
+			k, _, _ := s.cluster.Config().Table().Lookup(name)
+			return name == key || plugin != "" && k.Plugin == c.unsetPlugin
+		}
+		if isFound, removeErr := s.host.RemoveImported(ctx, isSelected); isFound {
+			out.PendingNodes, err = []string{}, removeErr
+		}
+	}
 	switch {
 	case errors.Is(err, errNothingToUnset) && node != "":
 		return out, admin.NotFound("%s has no runtime value that was set for node %s alone", subject, node)
@@ -115,7 +124,8 @@ func (s *Service) UnsetConfig(ctx context.Context, key, plugin, node string, for
 func (s *Service) answerOverrides(q admin.Queries) {
 	askOverrides.Answer(q, func(ctx context.Context, _ struct{}) ([]config.Override, error) {
 		s.cluster.Store.Sync(ctx)
-		return s.host.Overrides(), nil
+		imported := slices.DeleteFunc(s.cluster.Config().Overrides(), func(o config.Override) bool { return !o.Imported })
+		return append(s.host.Overrides(), imported...), nil
 	})
 	askValue.Answer(q, func(_ context.Context, key string) (v api.NodeValue, _ error) {
 		if cfg := s.cluster.Config(); cfg.Has(key) {

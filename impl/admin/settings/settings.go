@@ -33,6 +33,8 @@ func New(c *admin.Cluster, h Host) *Service {
 type Host interface {
 	// Overrides returns the runtime changes that are in effect.
 	Overrides() []config.Override
+	// RemoveImported deletes the selected imported settings, and reports whether there were any. See imports.Service.Remove.
+	RemoveImported(ctx context.Context, isSelected func(key string) bool) (bool, error)
 	// ConfigWith returns the configuration that the node would have with other runtime changes.
 	ConfigWith(config.Overrides) *config.Config
 	// Pending returns the settings that a restart would change, by key.

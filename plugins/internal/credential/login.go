@@ -6,13 +6,17 @@ import (
 	"runtime"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/certname"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-var refused = engine.Decision{Result: engine.Deny, Code: packet.BadUserNameOrPassword}
+// The reasons are for the log and the events. A zone may give clients the same code for all of them.
+var (
+	wrongPassword = backend.Refused("wrong password")
+	noPassword    = backend.Refused("the client sent no password")
+	unknownUser   = backend.Refused("no user has this name")
+)
 
 // Proof implements [engine.Prover].
 func (p *Plugin) Proof(string) (engine.Proof, bool) {
@@ -83,18 +87,18 @@ func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.D
 	case !ok && !p.Table.IDOnly:
 		return p.anonymous.Refuse(r), true
 	case !ok || r.Password == nil:
-		return backend.Refused("the client sent no password"), true
+		return noPassword, true
 	}
 	c, ok, isStored := p.find(name)
 	switch {
 	case !ok:
 		return engine.Decision{Result: engine.Ignore}, true
 	case r.Password == nil:
-		return refused, true
+		return noPassword, true
 	case !mayBlock && c.Costly():
 		return d, false
 	case !c.Check(string(r.Password)):
-		return refused, true
+		return wrongPassword, true
 	case isStored && c.Renewable():
 		select {
 		case p.rehashQueue <- &rehashJob{c, string(r.Password)}:
@@ -111,7 +115,7 @@ func (p *Plugin) PredictLogin(r *engine.ConnectRequest) engine.Decision {
 	if c, exists, _ := p.find(name); exists {
 		d = p.admit(c)
 	} else if p.refuseUnknown {
-		d.Result, d.Code = refused.Result, refused.Code
+		d.Result, d.Code = unknownUser.Result, unknownUser.Code
 	}
 	if p.Restrict != nil {
 		d = p.Restrict(r, d)

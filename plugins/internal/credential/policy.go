@@ -45,7 +45,7 @@ func (p *Plugin) byPolicy(r *engine.ConnectRequest, mayBlock bool) (d engine.Dec
 	case !known:
 	case d.Result == engine.Ignore && p.refuseUnknown:
 		if _, named := p.Table.Name(r); named {
-			return refused, true
+			return unknownUser, true
 		}
 	case d.Result == engine.Deny && p.other != nil:
 		if second, known := p.other.byPassword(r, mayBlock); !known || second.Result == engine.Allow {

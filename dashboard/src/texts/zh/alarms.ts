@@ -105,6 +105,9 @@ export default {
 	under_replicated: '部分会话的副本不足：再丢失一个节点可能导致这些会话不可用或丢失。',
 	unportable_topic: '最近一小时内，节点接受了含有控制字符或非字符的主题。使用 libmosquitto 的订阅者收到它时会出错。',
 	username_unverified: '有客户端被拒绝访问，因为其登录没有验证它所声明的用户名。请让登录验证用户名，或按客户端 ID 授权。',
+	acl_file_replaced: '集群的访问规则已取代 mosquitto 的 ACL 文件，修改该文件不再生效。',
+	user_hidden: '某个已存储的用户与 mosquitto 密码文件中的用户同名，因此不生效。删除该行后，它的密码将会生效。请删除这个已存储的用户。',
+	user_outlives_file: '某个用户已从 mosquitto 的密码文件中删除，但同名的已存储用户仍可登录。请删除它或为它设置新密码。',
 	users_unconfined: '规则列表只限制了部分用户，其他用户仍可使用所有主题。请将 mqtt.acl_nomatch 设为 deny，或为这些用户添加列表。',
 	validation_failures: '最近一分钟内，有消息内容不符合其模式。',
 }

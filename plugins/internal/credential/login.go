@@ -98,6 +98,9 @@ func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.D
 	case !mayBlock && c.Costly():
 		return d, false
 	case !c.Check(string(r.Password)):
+		if len(r.Password) == 0 {
+			return noPassword, true
+		}
 		return wrongPassword, true
 	case isStored && c.Renewable():
 		select {
@@ -118,7 +121,9 @@ func (p *Plugin) PredictLogin(r *engine.ConnectRequest) engine.Decision {
 		d.Result, d.Code = unknownUser.Result, unknownUser.Code
 	}
 	if p.Restrict != nil {
-		d = p.Restrict(r, d)
+		assumed := *r
+		assumed.Password = []byte("the right password") // an empty one may be refused
+		d = p.Restrict(&assumed, d)
 	}
 	return d
 }

@@ -44,9 +44,10 @@ function setSuperuser(superuser: boolean) {
 		</template>
 		<template #actions>
 			<a v-if="can('viewer')" class="button" :href="kind === 'username' ? clientsOf(name) : to('client', name)">{{ kind === 'username' ? t.events.clients : t.now.next.client }}</a>
-			<button v-if="data && can('admin')" type="button" @click="setSuperuser(!data.superuser)">{{ data.superuser ? l.demote : l.promote }}</button>
+			<button v-if="data && !data.file && can('admin')" type="button" @click="setSuperuser(!data.superuser)">{{ data.superuser ? l.demote : l.promote }}</button>
 		</template>
 		<Notice v-if="data === null">{{ l.no_password }}</Notice>
+		<Notice v-if="data?.file">{{ t.devices.from_file(data.file) }}</Notice>
 		<Notice v-if="data?.superuser" tone="warning">{{ l.bypasses }}</Notice>
 		<template v-if="kind === 'username' && name">
 			<RuleList :username="name" />

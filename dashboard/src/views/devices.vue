@@ -16,6 +16,7 @@ import { poll } from '../poll'
 import { parameter, to } from '../route'
 import { pollPlugins, setLoaded, switchPlugin } from '../settings/plugins'
 import { t } from '../texts'
+import Badge from '../ui/Badge.vue'
 import Card from '../ui/Card.vue'
 import Icon from '../ui/Icon.vue'
 import Name from '../ui/Name.vue'
@@ -113,6 +114,19 @@ const remove = (name: string) =>
 		await removeUsers([name], plain(name), rules ? `${d.delete_means} ${d.delete_rules(rules)}` : d.delete_means)
 	})
 
+const removeHidden = (name: string) =>
+	ask({
+		title: t.access.delete_title(plain(name)),
+		text: d.delete_hidden_means,
+		action: t.common.delete,
+		danger: true,
+		async run() {
+			const result = await unwrap(lacewing.POST('/device_users/delete', { params: params(), body: { names: [name] } }))
+			await refresh()
+			return withPending(t.access.deleted(plain(name)), result)
+		},
+	})
+
 const maxChosen = 10_000 // as many as one request can delete
 const chosen = reactive(new Set<string>())
 watch([kind, q], () => chosen.clear())
@@ -123,7 +137,7 @@ const chooseAll = () =>
 		let cursor: string | undefined
 		do {
 			const page = await unwrap(lacewing.GET('/device_users', { params: { query: { ...query, cursor } } }))
-			names.push(...page.items.map(({ name }) => name))
+			names.push(...page.items.filter(({ file }) => !file).map(({ name }) => name))
 			cursor = page.next
 		} while (cursor && names.length < maxChosen)
 		if (query.kind === kind.value && query.q === (q.value || undefined)) for (const name of names) chosen.add(name)
@@ -157,6 +171,7 @@ const columns = computed((): Column<Schemas['DeviceUser']>[] => [
 			<button type="button" class="primary" @click="add"><Icon name="plus" />{{ d.add }}</button>
 		</template>
 		<Notice v-if="isFirst && !isOpen && data?.total === 0">{{ d.no_logins }}</Notice>
+		<Notice v-if="data?.file">{{ d.from_file(data.file) }}</Notice>
 		<Notice v-if="unloaded" :tone="data?.total ? 'warning' : 'info'">
 			{{ d.unloaded(unloaded.name) }}
 			<template v-if="can('admin')" #actions><button type="button" @click="switchPlugin(unloaded.name, true).then(plugins?.refresh)">{{ d.load }}</button></template>
@@ -179,12 +194,15 @@ const columns = computed((): Column<Schemas['DeviceUser']>[] => [
 			<Table :label="t.menu.devices" :columns="columns" :rows="data?.items" :by="(u) => u.name" :none="q ? d.no_match : d.none" icon="device">
 				<template #name="{ row }">
 					<span class="pick">
-						<input v-if="can('provisioner')" type="checkbox" :checked="chosen.has(row.name)" :aria-label="t.clients.choose(row.name)" @change="chosen.delete(row.name) || chosen.add(row.name)" />
+						<input v-if="can('provisioner')" type="checkbox" :disabled="!!row.file" :checked="chosen.has(row.name)" :aria-label="t.clients.choose(row.name)" @change="chosen.delete(row.name) || chosen.add(row.name)" />
 						<a :href="to('device', row.name, { kind: kind === 'username' ? undefined : kind })"><Name :text="row.name" /></a>
+						<Badge v-if="row.file" :title="row.file">{{ d.read_only }}</Badge>
+						<Badge v-if="row.hides_stored_user" tone="warning">{{ d.hides }}</Badge>
 					</span>
 				</template>
 				<template v-if="can('provisioner')" #actions="{ row }">
-					<template v-if="can('admin') || !row.superuser">
+					<button v-if="row.hides_stored_user" type="button" class="plain danger" @click="removeHidden(row.name)">{{ d.delete_hidden }}</button>
+					<template v-else-if="!row.file && (can('admin') || !row.superuser)">
 						<button type="button" class="plain" @click="setDevicePassword(kind, row.name)">{{ t.login.change }}</button>
 						<button type="button" class="plain danger" @click="remove(row.name)">{{ t.common.delete }}</button>
 					</template>

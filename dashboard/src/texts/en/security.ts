@@ -166,6 +166,11 @@ export default {
 	},
 	devices: {
 		add: 'Add device user',
+		from_file: (file: string) => `The users of ${file} are read-only here. Edit that file and send SIGHUP, or leave mosquitto’s files with “lacewing config translate”.`,
+		read_only: 'Password file',
+		hides: 'Hides a stored user',
+		delete_hidden: 'Delete stored user',
+		delete_hidden_means: 'Only the stored password is deleted. The user of the password file keeps its login, its sessions and its rules.',
 		kinds: { username: 'By username', client_id: 'By client ID' },
 		search: 'Search by name',
 		found: (n: number, text: string) => (n === 1 ? '1 user' : `${text} users`),

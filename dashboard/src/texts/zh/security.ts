@@ -167,6 +167,11 @@ const zh: typeof en = {
 	},
 	devices: {
 		add: '添加设备用户',
+		from_file: (file) => `${file} 中的用户在这里是只读的。请编辑该文件并发送 SIGHUP，或用“lacewing config translate”脱离 mosquitto 的文件。`,
+		read_only: '密码文件',
+		hides: '遮蔽了已存储的用户',
+		delete_hidden: '删除已存储的用户',
+		delete_hidden_means: '只删除已存储的密码。密码文件中的用户仍可登录，其会话和规则保持不变。',
 		kinds: { username: '按用户名', client_id: '按客户端 ID' },
 		search: '按名称搜索',
 		found: (_, text) => `${text} 个用户`,

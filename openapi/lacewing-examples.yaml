@@ -729,7 +729,7 @@ change_access_groups:
   request:
     items:
       - name: customer-ann
-        rules: [{permission: allow, action: subscribe, topic: hp/sn1/state}, {permission: allow, action: publish, topic: hp/sn1/cmd, retain: false}]
+        rules: [{permission: allow, action: subscribe, topic: hp/sn1/state}, {permission: allow, action: publish_no_retain, topic: hp/sn1/cmd}]
         add_members: [{username: ann}, {username: installer, until: '2099-01-01T00:00:00Z'}]
   response:
     pending_nodes: []
@@ -740,7 +740,7 @@ list_access_groups:
   response:
     items:
       - name: customer-ann
-        rules: [{permission: allow, action: subscribe, topic: hp/sn1/state}, {permission: allow, action: publish, topic: hp/sn1/cmd, retain: false}]
+        rules: [{permission: allow, action: subscribe, topic: hp/sn1/state}, {permission: allow, action: publish_no_retain, topic: hp/sn1/cmd}]
         members: 2
     enabled: true
     total: 1

@@ -5254,9 +5254,12 @@ components:
       additionalProperties: false
       properties:
         permission: {type: string, enum: [allow, deny], x-go-type: string}
-        action: {type: string, enum: [publish, subscribe, all], x-go-type: string}
+        action:
+          type: string
+          enum: [publish, subscribe, all, publish_no_retain, all_no_retain]
+          x-go-type: string
+          description: The last two are only for allow rules, which then do not match messages and wills that have the retain flag.
         topic: {type: string, description: 'A topic filter, which may have placeholders such as `${username}`. After `eq `, it is compared as text.'}
-        retain: {type: boolean, description: '`false` keeps an allow rule from matching messages and wills that have the retain flag. Omit it for a rule that matches both kinds; `true` is an error.'}
 
     ListRules:
       type: array
@@ -5349,7 +5352,7 @@ components:
       properties:
         name: {type: string, minLength: 1, maxLength: 256}
         rules: {type: array, items: {$ref: '#/components/schemas/ListRule'}, description: 'Creates the group, or replaces its rules and keeps its members.'}
-        remove_rules: {type: array, items: {$ref: '#/components/schemas/ListRule'}, description: 'The group must have exactly these rules, including `retain`.', x-go-type-skip-optional-pointer: true}
+        remove_rules: {type: array, items: {$ref: '#/components/schemas/ListRule'}, description: The group must have exactly these rules., x-go-type-skip-optional-pointer: true}
         add_rules: {type: array, items: {$ref: '#/components/schemas/ListRule'}, description: A rule that the group already has is skipped., x-go-type-skip-optional-pointer: true}
         remove_members: {type: array, items: {type: string, minLength: 1}, description: Usernames. A user that is not a member causes a warning., x-go-type-skip-optional-pointer: true}
         add_members: {type: array, items: {$ref: '#/components/schemas/GroupMember'}, description: 'An existing member gets the new `until`, or loses its `until` if there is none.', x-go-type-skip-optional-pointer: true}

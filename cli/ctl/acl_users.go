@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/internal/shell"
 )
 
@@ -58,12 +59,16 @@ func parseListRules(args []string) (lacewing.ListRules, error) {
 		r.Permission, rest, _ = strings.Cut(strings.TrimLeft(arg, " "), " ")
 		r.Action, r.Topic, _ = strings.Cut(strings.TrimLeft(rest, " "), " ")
 		r.Topic = strings.TrimLeft(r.Topic, " ")
+		isAction := slices.Contains([]string{"publish", "subscribe", "all"}, r.Action)
 		if word, rest, _ := strings.Cut(r.Topic, " "); word == noRetain {
-			r.Topic, r.Retain = strings.TrimLeft(rest, " "), new(false)
+			if r.Permission == "deny" || r.Action == "subscribe" {
+				return nil, fmt.Errorf("%q is not a rule: only a rule that allows publishing can have %s", arg, noRetain)
+			}
+			r.Topic, r.Action = strings.TrimLeft(rest, " "), r.Action+accesslist.NoRetain
 		} else if strings.HasSuffix(r.Topic, " "+noRetain) { // it would become a part of the topic
 			r.Topic = ""
 		}
-		if r.Permission != "allow" && r.Permission != "deny" || !slices.Contains([]string{"publish", "subscribe", "all"}, r.Action) || r.Topic == "" {
+		if r.Permission != "allow" && r.Permission != "deny" || !isAction || r.Topic == "" {
 			return nil, fmt.Errorf("%q is not a rule; write each rule in quotes as 'allow|deny publish|subscribe|all [no-retain] TOPIC'", arg)
 		}
 		rules = append(rules, r)
@@ -74,10 +79,7 @@ func parseListRules(args []string) (lacewing.ListRules, error) {
 func (s *session) printList(cmd *cobra.Command, rules lacewing.ListRules) error {
 	p := s.table(cmd, "the list has no rules", "RULE", "PERMISSION", "ACTION", "TOPIC")
 	for i, r := range rules {
-		action := r.Action
-		if r.Retain != nil {
-			action += " " + noRetain
-		}
+		action := strings.Replace(r.Action, accesslist.NoRetain, " "+noRetain, 1)
 		if err := p.row(r, i+1, r.Permission, action, r.Topic); err != nil {
 			return err
 		}

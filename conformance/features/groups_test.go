@@ -13,7 +13,7 @@ import (
 
 const (
 	groupsPath   = "lacewing/v1/acl/groups"
-	noRetainRule = `{"permission": "allow", "action": "all", "topic": "hp/1/cmd", "retain": false}`
+	noRetainRule = `{"permission": "allow", "action": "all_no_retain", "topic": "hp/1/cmd"}`
 )
 
 func TestBadChangeOfGroupsChangesNothing(t *testing.T) {
@@ -23,7 +23,7 @@ func TestBadChangeOfGroupsChangesNothing(t *testing.T) {
 		`"rules": [], "remove_rules": [` + noRetainRule + `]`:                                 "status 404",
 		`"rules": [{"permission": "deny", "action": "all", "topic": "a"}]`:                    "only allow rules",
 		`"rules": [{"permission": "allow", "action": "all", "topic": "a/#/b"}]`:               "not a valid topic filter",
-		`"rules": [{"permission": "allow", "action": "all", "topic": "a", "retain": true}]`:   "retain must be false",
+		`"rules": [{"permission": "allow", "action": "all", "topic": "a", "retain": true}]`:   "status 400",
 		`"rules": [], "add_members": [{"username": "ann", "until": "2001-01-01T00:00:00Z"}]`:  "in the past",
 		`"rules": [], "add_members": [{"username": "ann", "until": "0001-01-01T00:00:00Z"}]`:  "in the past",
 		`"rules": [], "add_members": [{"username": "ann", "untill": "2099-01-01T00:00:00Z"}]`: "status 400",
@@ -48,12 +48,13 @@ func TestWarningsAboutGroups(t *testing.T) {
 func TestOlderAPIsKeepTheRetainCondition(t *testing.T) {
 	b := start(t, "plugins.loaded=dashboard,auth_username")
 	const v5 = "v5/authorization/sources/built_in_database/rules/users/ann"
-	b.wantResponse("PUT", v5, `{"rules": [`+noRetainRule+`]}`, "status 204")
+	b.wantResponse("PUT", v5, `{"rules": [{"permission": "allow", "action": "all", "topic": "hp/1/cmd", "retain": false}]}`, "status 204")
 	b.wantResponse("POST", "lacewing/v1/device_users", `{"name": "ann", "password": "1"}`, "status 204")
 	c, err := b.dialAs(packet.Connect{Version: packet.V5, ClientID: "ann", Username: "ann", Password: []byte("1")})
 	testkit.Must(t, err)
 	for _, request := range [][4]string{
 		{"GET", v5, "", `"retain":false`},
+		{"GET", "lacewing/v1/acl/user?username=ann", "", `"all_no_retain"`},
 		{"GET", "v4/acl/username/ann", "", `"retain":false`},
 		{"PUT", v5, `{"rules": [{"permission": "allow", "action": "publish", "topic": "hp/1/cmd"}]}`, "status 204"},
 		{"POST", "v4/acl", `{"username": "ann", "topic": "hp/1/cmd", "action": "pubsub", "access": "allow"}`, `"result":"ok"`},

@@ -16,6 +16,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
+// NoRetain is the suffix of the action of a rule that excludes retained messages, in the Lacewing API. It is not a field of its own, because
+// a program that does not know the field would drop it when it stores a list again.
+const NoRetain = "_no_retain"
+
+// NewRule returns a rule from its fields in the Lacewing API.
+func NewRule(permission, action, topic string) raftstore.AccessRule {
+	action, noRetain := strings.CutSuffix(action, NoRetain)
+	return raftstore.AccessRule{Permission: permission, Action: action, Topic: topic, NoRetain: noRetain}
+}
+
 // Compile checks and compiles the rules of a list.
 func Compile(rules []raftstore.AccessRule) (*acl.Rules, error) {
 	out := &acl.Rules{}

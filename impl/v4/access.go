@@ -8,6 +8,7 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	gen "github.com/lacewing-mqtt/lacewing/gen/v4"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
@@ -124,11 +125,13 @@ func (h *Handlers) addAccessRule(ctx context.Context, r gen.AccessRule) error {
 		return invalid("action must be pub, sub or pubsub")
 	case r.Access != "allow" && r.Access != "deny":
 		return invalid("access must be allow or deny")
+	case r.Retain != nil && (*r.Retain || r.Action == "sub"):
+		return invalid("retain can only be false, in a rule that allows publishing")
 	}
 	rules := conv.Map(actions[r.Action], func(action string) api.ListRule {
 		rule := api.ListRule{Permission: r.Access, Action: action, Topic: r.Topic}
-		if action == "publish" || r.Action == "sub" { // the service rejects the condition in a rule that is only for subscribing
-			rule.Retain = r.Retain
+		if action == "publish" && r.Retain != nil {
+			rule.Action += accesslist.NoRetain
 		}
 		return h.admin.Lists.KeepCondition(r.Username, rule)
 	})
@@ -161,12 +164,13 @@ func (h *Handlers) CreateAccessRule(ctx context.Context, r gen.CreateAccessRuleR
 func (h *Handlers) ListAccessRules(_ context.Context, r gen.ListAccessRulesRequestObject) (gen.ListAccessRulesResponseObject, error) {
 	l, _ := h.admin.Lists.List(r.Username) // a user without a list has no rules
 	rows := []gen.AccessRule{}
-	for _, rule := range l.Rules {
+	for _, listed := range l.Rules {
+		rule := accesslist.NewRule(listed.Permission, listed.Action, listed.Topic)
 		for _, action := range []string{"pub", "sub"} {
 			if rule.Action == "all" || rule.Action == actions[action][0] {
 				row := gen.AccessRule{Username: l.Username, Topic: rule.Topic, Action: action, Access: rule.Permission}
-				if action == "pub" {
-					row.Retain = rule.Retain
+				if action == "pub" && rule.NoRetain {
+					row.Retain = new(false)
 				}
 				rows = append(rows, row)
 			}

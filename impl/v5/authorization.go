@@ -11,6 +11,7 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	gen "github.com/lacewing-mqtt/lacewing/gen/v5"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
@@ -20,9 +21,10 @@ import (
 
 func listToAPI(l api.UserAccess) gen.UserRules {
 	return gen.UserRules{Username: l.Username, Rules: conv.Map(l.Rules, func(r api.ListRule) gen.AccessRule {
-		out := gen.AccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
-		if r.Retain != nil {
-			out.Retain = *r.Retain
+		rule := accesslist.NewRule(r.Permission, r.Action, r.Topic)
+		out := gen.AccessRule{Permission: rule.Permission, Action: rule.Action, Topic: rule.Topic}
+		if rule.NoRetain {
+			out.Retain = false
 		}
 		return out
 	})}
@@ -41,7 +43,7 @@ func (h *Handlers) editLists(ctx context.Context, edit access.ListEdit, lists ..
 			case r.Retain == nil || r.Retain == "":
 				rule = h.admin.Lists.KeepCondition(l.Username, rule)
 			case r.Retain == false || r.Retain == "false":
-				rule.Retain = new(false)
+				rule.Action += accesslist.NoRetain
 			case r.Retain != "all":
 				return invalid(fmt.Sprintf(`rule %d: retain must be "all", or false in a rule that allows publishing`, n+1))
 			}

@@ -3,9 +3,7 @@ package manifest
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -45,9 +43,6 @@ func (s *commonRules) export(*exporter) *yaml.Node {
 		add(n, "permission", textNode(r.Permission))
 		add(n, "action", textNode(r.Action))
 		add(n, "topic", textNode(r.Topic))
-		if r.Retain != nil {
-			add(n, "retain", &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: "false"})
-		}
 		out.Content = append(out.Content, n)
 	}
 	return out
@@ -59,15 +54,13 @@ func (s *commonRules) plan(_ context.Context, p *planner, want *value) {
 	}
 	rules := api.ListRules{}
 	_ = json.Unmarshal([]byte(jsonText(want.plain())), &rules) // it conforms to the schema
-	if slices.EqualFunc(rules, s.stored, func(a, b api.ListRule) bool { return reflect.DeepEqual(a, b) }) {
+	if slices.Equal(rules, s.stored) {
 		return
 	}
 	for i, r := range rules {
-		one := []raftstore.AccessRule{storedRule(r)}
+		one := []raftstore.AccessRule{accesslist.NewRule(r.Permission, r.Action, r.Topic)}
 		err := raftstore.CheckAccessList(&raftstore.AccessList{Username: raftstore.AllClients, Rules: one})
-		if r.Retain != nil && *r.Retain {
-			err = errors.New("retain must be false or absent")
-		} else if err == nil {
+		if err == nil {
 			_, err = accesslist.Compile(one)
 		}
 		if err != nil {
@@ -106,11 +99,7 @@ func (s *commonRules) plan(_ context.Context, p *planner, want *value) {
 func showRules(rules api.ListRules) string {
 	var b strings.Builder
 	for _, r := range rules {
-		fmt.Fprintln(&b, storedRule(r))
+		fmt.Fprintln(&b, r.Permission, r.Action, r.Topic)
 	}
 	return b.String()
-}
-
-func storedRule(r api.ListRule) raftstore.AccessRule {
-	return raftstore.AccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic, NoRetain: r.Retain != nil}
 }

@@ -9,7 +9,7 @@ export default async function ({ step, go, button, link, field, row, see, answer
 
 	await step('a group gets rules and members, and a rule moves to another group', async () => {
 		const command = 'allow publish no-retain hp/1/cmd'
-		const rulesOf = async (name) => (await read('acl/groups?name=' + name)).items[0].rules.map(({ topic, retain }) => [topic, retain])
+		const rulesOf = async (name) => (await read('acl/groups?name=' + name)).items[0].rules.map(({ topic, action }) => [topic, action])
 		await change('PATCH', 'acl/groups', { items: [{ name: 'buyer', rules: [] }] })
 		await go('acl?tab=groups')
 		await button('Add group').click()
@@ -18,14 +18,14 @@ export default async function ({ step, go, button, link, field, row, see, answer
 		await change('PATCH', 'acl/groups', { items: [{ name: 'seller', add_rules: [{ permission: 'allow', action: 'subscribe', topic: 'hp/2/state' }] }] })
 		await button('Apply').click()
 		await button('Discard').waitFor({ state: 'hidden' })
-		same(await rulesOf('seller'), [['hp/2/state', undefined], ['hp/1/cmd', false]], 'rules after a simultaneous change')
+		same(await rulesOf('seller'), [['hp/2/state', 'subscribe'], ['hp/1/cmd', 'publish_no_retain']], 'rules after a simultaneous change')
 		await button('Add member').click()
 		await answer('Add', { Username: 'installer', Expires: '2099-01-01T12:00' })
 		await row('installer').waitFor()
 		await inspect('a group')
 		await button('Move rules').click()
 		await answer('Move rules', { 'To group': 'buyer', Rules: command })
-		same([await rulesOf('seller'), await rulesOf('buyer')], [[['hp/2/state', undefined]], [['hp/1/cmd', false]]], 'rules after the move')
+		same([await rulesOf('seller'), await rulesOf('buyer')], [[['hp/2/state', 'subscribe']], [['hp/1/cmd', 'publish_no_retain']]], 'rules after the move')
 		await go('acl?tab=who&topic=hp/2/state')
 		await inspect('who has access')
 		await link('installer').click()
@@ -39,7 +39,7 @@ export default async function ({ step, go, button, link, field, row, see, answer
 		await field('Rules').fill('allow all no-retain hp/#')
 		await button('Apply').click()
 		await button('Discard').waitFor({ state: 'hidden' })
-		same((await read('acl/user?username=pump')).rules.map(({ topic, retain }) => [topic, retain]), [['hp/#', false]], 'rules')
+		same((await read('acl/user?username=pump')).rules.map(({ topic, action }) => [topic, action]), [['hp/#', 'all_no_retain']], 'rules')
 	})
 
 	await step('a group is deleted', async () => {

@@ -4,7 +4,7 @@ import { t } from '../texts'
 
 export type Rule = Schemas['ListRule']
 
-export const lineOf = (r: Rule) => `${r.permission} ${r.action} ${r.retain === false ? 'no-retain ' : ''}${r.topic}`
+export const lineOf = (r: Rule) => `${r.permission} ${r.action.replace('_no_retain', ' no-retain')} ${r.topic}`
 
 /** Parses an edited text of the stored rules. */
 export function parseRules(text: string, stored: Rule[] = []): Rule[] {
@@ -12,7 +12,7 @@ export function parseRules(text: string, stored: Rule[] = []): Rule[] {
 		const unchanged = stored.find((rule) => lineOf(rule) === line)
 		if (unchanged) return [unchanged] // its topic may begin or end with a space
 		const [, permission, action, noRetain, topic] = /^\s*(allow|deny)\s+(publish|subscribe|all)\s+(no-retain\s+)?(\S.*?)\s*$/.exec(line) ?? []
-		if (topic && !/(^|\s)no-retain$/.test(topic)) return [{ permission, action, topic, ...(noRetain && { retain: false }) } as Rule]
+		if (topic && !/(^|\s)no-retain$/.test(topic)) return [{ permission, action: noRetain ? `${action}_no_retain` : action, topic } as Rule]
 		if (line.trim()) throw new ApiError(400, t.lists.invalid(i + 1))
 		return []
 	})

@@ -51,20 +51,17 @@ func listToAPI(v raftstore.View, l *raftstore.AccessList) api.UserAccess {
 func ruleToAPI(r raftstore.AccessRule) api.ListRule {
 	out := api.ListRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic}
 	if r.NoRetain {
-		out.Retain = new(false)
+		out.Action += accesslist.NoRetain
 	}
 	return out
 }
 
 func ruleFromAPI(r api.ListRule) raftstore.AccessRule {
-	return raftstore.AccessRule{Permission: r.Permission, Action: r.Action, Topic: r.Topic, NoRetain: r.Retain != nil}
+	return accesslist.NewRule(r.Permission, r.Action, r.Topic)
 }
 
 // parseListRules converts and checks the rules of a list or a group. The result is not nil.
 func parseListRules(rules api.ListRules) ([]raftstore.AccessRule, error) {
-	if i := slices.IndexFunc(rules, func(r api.ListRule) bool { return conv.Deref(r.Retain) }); i >= 0 {
-		return nil, fmt.Errorf("rule %d: retain must be false or absent", i+1)
-	}
 	stored := append([]raftstore.AccessRule{}, conv.Map(rules, ruleFromAPI)...)
 	_, err := accesslist.Compile(stored)
 	return stored, err
@@ -74,9 +71,9 @@ func parseListRules(rules api.ListRules) ([]raftstore.AccessRule, error) {
 // it gets that condition. A program that is written for EMQX may not know the condition, and would drop it.
 func (s Lists) KeepCondition(username string, r api.ListRule) api.ListRule {
 	hasCondition := func(old raftstore.AccessRule) bool { return old.NoRetain && old.Topic == r.Topic }
-	l, allowsPublishing := s.cluster.Store.View().AccessList(username), r.Permission == "allow" && r.Action != "subscribe"
-	if l != nil && allowsPublishing && r.Retain == nil && slices.ContainsFunc(l.Rules, hasCondition) {
-		r.Retain = new(false)
+	l, allowsPublishing := s.cluster.Store.View().AccessList(username), r.Permission == "allow" && (r.Action == "publish" || r.Action == "all")
+	if l != nil && allowsPublishing && slices.ContainsFunc(l.Rules, hasCondition) {
+		r.Action += accesslist.NoRetain
 	}
 	return r
 }

@@ -60,7 +60,7 @@ class TestSDK(unittest.TestCase):
 
     def test_groups(self):
         client = lacewing.Client(API, APP)
-        rules = [{"permission": "allow", "action": "publish", "topic": "sdk/cmd", "retain": False}]
+        rules = [{"permission": "allow", "action": "publish_no_retain", "topic": "sdk/cmd"}]
         client.change_access_groups({"items": [{"name": "sdk-seller", "rules": rules}, {"name": "sdk-buyer", "rules": []}]})
         client.change_access_groups({"items": [{"name": "sdk-seller", "remove_rules": rules}, {"name": "sdk-buyer", "add_rules": rules}]})
         self.assertEqual([group["rules"] for group in client.list_access_groups(q="sdk-")["items"]], [rules, []])

@@ -1,2 +1,2 @@
-import{st as e,u}from"./Name.js";var n=e=>`${e.permission} ${e.action} ${e.retain===!1?`no-retain `:``}${e.topic}`;function r(r,i=[]){return r.split(`
-`).flatMap((r,a)=>{let o=i.find(e=>n(e)===r);if(o)return[o];let[,s,c,l,t]=/^\s*(allow|deny)\s+(publish|subscribe|all)\s+(no-retain\s+)?(\S.*?)\s*$/.exec(r)??[];if(t&&!/(^|\s)no-retain$/.test(t))return[{permission:s,action:c,topic:t,...l&&{retain:!1}}];if(r.trim())throw new u(400,e.lists.invalid(a+1));return[]})}export{r as n,n as t};
+import{st as e,u}from"./Name.js";var n=e=>`${e.permission} ${e.action.replace(`_no_retain`,` no-retain`)} ${e.topic}`;function r(r,i=[]){return r.split(`
+`).flatMap((r,a)=>{let o=i.find(e=>n(e)===r);if(o)return[o];let[,s,c,l,t]=/^\s*(allow|deny)\s+(publish|subscribe|all)\s+(no-retain\s+)?(\S.*?)\s*$/.exec(r)??[];if(t&&!/(^|\s)no-retain$/.test(t))return[{permission:s,action:l?`${c}_no_retain`:c,topic:t}];if(r.trim())throw new u(400,e.lists.invalid(a+1));return[]})}export{r as n,n as t};

@@ -110,6 +110,7 @@ func (r *Rules) Len() int { return len(r.rules) }
 func (r *Rules) Warnings() []string { return slices.Concat(r.warnings, r.shadowWarnings()) }
 
 func (r *Rules) add(u rule) {
+	u.indexTopics()
 	r.rules = append(r.rules, u)
 	r.withoutDollar.Store(nil)
 	r.hasExceptions = r.hasExceptions || u.except != exceptions{}
@@ -137,7 +138,8 @@ type rule struct {
 	selector selector
 	publish  bool
 	subscr   bool
-	topics   []pattern // nil matches every topic, but no replay
+	topics   []pattern   // nil matches every topic, but no replay
+	byTopic  *topicIndex // the positions in topics, if there are many
 	except   exceptions
 	isTied   bool // see Rules.TieToUsername
 }
@@ -160,6 +162,9 @@ func (u *rule) covers(c *engine.ClientInfo, action engine.Action, name string) b
 
 // hasTopic reports whether the rule's list of topics matches a topic or filter.
 func (u *rule) hasTopic(c *engine.ClientInfo, name string) bool {
+	if u.byTopic.canSearch(name) {
+		return u.hasTopicBelow(c, name, 0, name, true)
+	}
 	for i := range u.topics {
 		if u.topics[i].matches(c, name) {
 			return true

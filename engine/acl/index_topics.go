@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
@@ -110,4 +111,40 @@ func (x *topicIndex) search(s *search, node int32, rest string) {
 			return
 		}
 	}
+}
+
+// manyTopics is the number of topics above which a rule has an index of its own.
+const manyTopics = 64
+
+// indexTopics indexes the patterns of a long rule as if each were a rule. A wide filter checks such a rule once for each of its patterns.
+func (u *rule) indexTopics() {
+	if u.byTopic = nil; len(u.topics) <= manyTopics {
+		return
+	}
+	u.byTopic = newTopicIndex()
+	for i := range u.topics {
+		u.byTopic.add(int32(i), &rule{topics: u.topics[i : i+1]})
+	}
+}
+
+// hasTopicBelow is hasTopic for the patterns in a node of u.byTopic and below it. If hasMore, rest has the levels of name that follow the node.
+func (u *rule) hasTopicBelow(c *engine.ClientInfo, name string, node int32, rest string, hasMore bool) bool {
+	for _, i := range u.byTopic.nodes[node] {
+		if u.topics[i].matches(c, name) {
+			return true
+		}
+	}
+	if !hasMore {
+		return false
+	}
+	level, rest, hasMore := strings.Cut(rest, "/")
+	for _, key := range [...]string{level, anyLevel} {
+		if child, exists := u.byTopic.children[edge{node, key}]; exists && u.hasTopicBelow(c, name, child, rest, hasMore) {
+			return true
+		}
+		if level == anyLevel {
+			break
+		}
+	}
+	return false
 }

@@ -30,6 +30,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -140,7 +141,6 @@ type Cluster struct {
 	readied                chan struct{}     // tells the liveness loop that a node has become ready
 	isolated               atomic.Bool       // a quorum may have replaced this node, which has had no lease since
 	vacated                atomic.Bool       // see hasVacated
-	created                time.Time
 
 	unique    context.Context // see Unique
 	endUnique context.CancelCauseFunc
@@ -217,7 +217,7 @@ func Listen(o Options) (*Cluster, error) {
 	c := &Cluster{o: o, log: o.Logger, addressHints: map[string]string{}, peers: map[string]*peer{}, orphans: map[string]time.Time{}, boot: rand.Text(), started: time.Now()}
 	c.diskRequests = make(chan chan<- error)
 	c.homes, c.hurry = map[string]*Home{}, make(chan struct{}, 1)
-	c.readied, c.created = make(chan struct{}, 1), time.Now()
+	c.readied = make(chan struct{}, 1)
 	c.sourceWanted, c.reviewed = make(chan struct{}, 1), make(chan struct{}, 1)
 	c.readIncidents()
 	c.readRecovery()
@@ -363,7 +363,7 @@ func (c *Cluster) nextRound(busy bool, interval time.Duration) <-chan time.Time 
 		}
 		interval = c.o.Heartbeat
 	}
-	return time.After(interval - time.Since(c.created)%interval) // the loops run together, so that the process wakes up once
+	return periodic.Next(interval)
 }
 
 // Reconfigured tells the cluster that the result of Options.Replication may have changed.

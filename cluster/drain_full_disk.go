@@ -31,14 +31,15 @@ func (d *Drain) CheckEvacuation() error {
 func (d *Drain) EvacuateFullDisk(ctx context.Context) {
 	// The heartbeats must have had the time to show that the other disks are full too.
 	rounds := 0
-	for periodic.Sleep(ctx, periodic.Until(d.c.o.Heartbeat)) {
+	d.engine.Scheduler().Run(ctx, d.c.o.Heartbeat, func() periodic.Pace {
 		if rounds++; !d.mustEvacuate() {
 			rounds = 0
 		} else if rounds >= downAfter {
 			d.evacuate(ctx)
 			rounds = 0
 		}
-	}
+		return periodic.Relaxed // a node that has peers does not rest
+	})
 }
 
 func (d *Drain) mustEvacuate() bool {

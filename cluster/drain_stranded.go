@@ -6,8 +6,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"time"
-
-	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // A connecting client and a lost node hand their queue to a node whether or not it has room, because the queue's pages can stay
@@ -22,7 +20,7 @@ func (d *Drain) PassOnStranded(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-periodic.Next(strandedInterval):
+		case <-d.engine.Scheduler().Next(strandedInterval):
 		}
 		clientIDs := d.engine.StrandedSessions(drainPageSize)
 		if len(clientIDs) == 0 || d.engine.Draining() || !d.c.HasLiveness() {

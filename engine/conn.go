@@ -127,7 +127,7 @@ func (c *Conn) fire(b *Batch) {
 	if p != nil && !isStalling {
 		var isListening bool
 		if last, isListening = p.lastHeard(); !isListening || !connected {
-			b.e.setTimer(&c.timer, b.now+min(cmp.Or(timeout, keepAliveCheckInterval), keepAliveCheckInterval))
+			c.setTimeout(b.now, b.now+min(cmp.Or(timeout, keepAliveCheckInterval), keepAliveCheckInterval))
 			return
 		}
 	}
@@ -138,7 +138,7 @@ func (c *Conn) fire(b *Batch) {
 		if due := max(since, woke) + int64(c.zone.load().IdleTimeout); c.zone.load().IdleTimeout == 0 {
 			return
 		} else if b.now < due {
-			b.e.setTimer(&c.timer, due)
+			c.setTimeout(b.now, due)
 			return
 		}
 		c.end(b, ending{reason: ReasonIdle})
@@ -152,7 +152,7 @@ func (c *Conn) fire(b *Batch) {
 		due = b.now + timeout
 	}
 	if b.now < due {
-		b.e.setTimer(&c.timer, due)
+		c.setTimeout(b.now, due)
 		return
 	}
 	if isStalling { // it reads no replies, so its further packets are not handled
@@ -160,6 +160,18 @@ func (c *Conn) fire(b *Batch) {
 		return
 	}
 	c.timeOut(b)
+}
+
+// setTimeout sets the timer for an instant at which the connection may time out. The timer first fires watchTime earlier. By then, most
+// clients have sent a packet, so the engine rarely has to watch for a stall.
+func (c *Conn) setTimeout(now, due int64) {
+	e := c.l.e
+	if early := due - int64(watchTime); early > now {
+		e.setTimer(&c.timer, early)
+		return
+	}
+	e.setTimer(&c.timer, due)
+	e.watchUntil(due)
 }
 
 // keepAliveTimeout returns how long the client may be silent, in nanoseconds.
@@ -191,7 +203,7 @@ func (c *Conn) SetKeepAlive(seconds uint16) {
 	c.keepAlive = seconds
 	c.noteAlive(now)
 	if seconds > 0 {
-		c.l.e.setTimer(&c.timer, now+c.keepAliveTimeout())
+		c.setTimeout(now, now+c.keepAliveTimeout())
 	}
 }
 

@@ -33,16 +33,17 @@ type Batch struct {
 	peerLoad    *peerLoad // of the link whose broadcasts this round delivers, or nil
 
 	counts          [NumMetrics]int64 // counted in this round
-	swept           uint32            // value of Engine.sweeps at the last sweep
-	now             int64             // instant at which the round began; 0 between rounds
-	at              time.Time         // now as a wall time
-	skew            int64             // the difference between at and now
-	touched         []*Conn           // connections with output that this Batch will write
-	urgent          []*Conn           // touched connections with enough output to be written early
-	feeds           fifo[*Session]    // sessions that are ready for more retained messages
-	ready           []*sub            // members of share groups that have room again
-	members         []*sub            // members of share groups that have joined, left, connected or disconnected
-	unfit           []unfitDelivery   // deliveries of share groups that their members cannot take
+	load            batchLoad
+	swept           uint32          // value of Engine.sweeps at the last sweep
+	now             int64           // instant at which the round began; 0 between rounds
+	at              time.Time       // now as a wall time
+	skew            int64           // the difference between at and now
+	touched         []*Conn         // connections with output that this Batch will write
+	urgent          []*Conn         // touched connections with enough output to be written early
+	feeds           fifo[*Session]  // sessions that are ready for more retained messages
+	ready           []*sub          // members of share groups that have room again
+	members         []*sub          // members of share groups that have joined, left, connected or disconnected
+	unfit           []unfitDelivery // deliveries of share groups that their members cannot take
 	withheld        []firstWithheld
 	droppedBacklogs []droppedBacklog
 	answers         backend.PacketAnswers // of the decision that Conn.allowed is making
@@ -237,6 +238,9 @@ func (b *Batch) finish() {
 		b.writeTouched()
 		b.fireHooks()
 	}
+	if used {
+		b.reportRound()
+	}
 	b.publishCounts()
 	if n := b.e.sweeps.Load(); n != b.swept {
 		b.swept = n
@@ -248,9 +252,6 @@ func (b *Batch) finish() {
 	if b.peerLoad != nil {
 		b.peerLoad.isDelivering.Store(false)
 		b.peerLoad = nil
-	}
-	if used {
-		b.e.resumeTicks()
 	}
 }
 

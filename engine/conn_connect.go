@@ -637,7 +637,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	}
 	e.router.updateMemberships(b, s)
 	if c.keepAlive > 0 {
-		e.setTimer(&c.timer, b.now+c.keepAliveTimeout())
+		c.setTimeout(b.now, b.now+c.keepAliveTimeout())
 	} else {
 		e.wheel.Stop(&c.timer)
 		if t, ok := c.t.(KeepAliver); ok {

@@ -87,6 +87,7 @@ func (c *Conn) reportUnportable(clientID, name string) {
 		}
 		u.summary.Store(new(fmt.Sprintf("The client %q has used the topic %q. Subscribers that use libmosquitto fail when they receive it. "+
 			"To reject such topics, turn on zone.%s.strict_topics.", clipName(clientID), clipName(name), zone)))
+		c.l.e.resumeTicks()
 	}
 }
 

@@ -331,7 +331,7 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 	pump := c.ready && !ready
 	if pump && c.keepAlive > 0 { // if the timer fired during the wait, it was set again only for the idle timeout
 		c.noteAlive(b.now)
-		b.e.setTimer(&c.timer, b.now+c.keepAliveTimeout())
+		c.setTimeout(b.now, b.now+c.keepAliveTimeout())
 	}
 	var refusals []wait
 	if refused > committed {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // storeClient implements PageClient for the engine.
@@ -15,6 +16,9 @@ type storeClient struct{ e *Engine }
 
 func (c storeClient) Progress()   { c.e.Progress() }
 func (c storeClient) Live() int64 { return c.e.durable.live.Load() }
+
+// Scheduler lets the store poll its disk together with the other housekeeping.
+func (c storeClient) Scheduler() *periodic.Scheduler { return &c.e.scheduler }
 
 func (c storeClient) LivePages() int64 { return c.e.pager.live.Load() - c.e.pager.elsewhere.Load() }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/timerwheel"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/steady"
 )
 
@@ -32,6 +33,8 @@ var (
 	ErrQuota    = errors.New("quota exceeded")
 	ErrExists   = errors.New("already exists")
 	ErrStore    = errors.New("message store unavailable") // the store cannot be loaded, or cannot accept data
+	// ErrNoMemory is the [ErrQuota] of a node that is under memory pressure.
+	ErrNoMemory = fmt.Errorf("%w: %s", ErrQuota, limitMemory)
 )
 
 var errHalted = errors.New("the engine is halted")
@@ -80,6 +83,9 @@ type Options struct {
 	// ReadAheadMemory is the memory, in bytes, for the input of paused clients. Beyond it, each of them still gets 4 KiB. The default and
 	// the maximum are 64 MiB.
 	ReadAheadMemory int64
+	// MayRest, if set, lets a quiet engine that has no alarm and is in no cluster rest while it returns true. It then wakes only for its
+	// deadlines, and once a minute. It must not block. Call [Engine.Wake] when its result changes.
+	MayRest func() bool
 }
 
 // Engine is an MQTT broker. Its methods are safe for concurrent use.
@@ -156,12 +162,13 @@ type Engine struct {
 	pumps                            pumpList
 	workers                          workers
 	readAhead                        readAheadBudget
-	sysDue, heartbeatDue             int64        // only Advance uses them
-	mosquittoSys                     mosquittoSys // only Advance uses it
+	sys                              sysTopics
 	sweepDue                         int64
 	sweeps                           atomic.Uint32
 	stepping                         sync.Mutex
-	idleTimer                        atomic.Pointer[time.Timer] // the timer of Run while its tick is postponed; see runTick
+	ticks                            tickPlan
+	scheduler                        periodic.Scheduler
+	mayRest                          func() bool // see Options.MayRest
 	closing                          atomic.Bool
 	halted                           atomic.Bool   // see Halt
 	isRestoring                      atomic.Bool   // see SetRestoring
@@ -191,6 +198,7 @@ func New(o Options) (*Engine, error) { return newEngine(o, nil) }
 func newEngine(o Options, g *guest) (*Engine, error) {
 	e := &Engine{node: o.Node, version: o.Version, descr: o.SysDescr, log: o.Logger, now: o.Now, guest: g, stopped: make(chan struct{})}
 	e.makeShards()
+	e.mayRest, e.scheduler.OnWake, e.ticks.wake = o.MayRest, e.resumeTicks, make(chan struct{}, 1)
 	if e.node == "" {
 		e.node = "emqx@127.0.0.1"
 	}
@@ -277,6 +285,7 @@ func (e *Engine) Configure(s Settings) error {
 		return err
 	}
 	old := e.settings.Swap(&s)
+	e.scheduler.Wake()
 	if old != nil && (old.ACLNoMatch != s.ACLNoMatch || old.ACLAllowLists != s.ACLAllowLists || old.ACLUnmounted != s.ACLUnmounted ||
 		old.VerifyUsernames != s.VerifyUsernames || old.ACLCache != s.ACLCache) {
 		e.CleanACLAll()

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/timerwheel"
@@ -15,30 +16,46 @@ const (
 	// stallLimit is the unplanned gap between two ticks above which the process is assumed to have been suspended. Packets
 	// that clients sent in the meantime may still be unread, so all keep-alive periods restart.
 	stallLimit = time.Second
-	// idleTick is the interval between ticks while the engine has nothing to do. Waking the Go scheduler is most of what an
-	// idle process costs.
+	// idleTick is the interval between ticks while the engine has nothing to do, but does not rest.
 	idleTick = time.Second
+	// watchTime is for how long the engine skips no tick before a connection times out. A stall that ends in this time is either
+	// noticed, or leaves stallLimit for reading the packets.
+	watchTime = 2 * stallLimit
 )
+
+// tickPlan says when Run calls advance next.
+type tickPlan struct {
+	at         atomic.Int64 // the instant of the next tick; math.MaxInt64 while it is being planned
+	watchUntil atomic.Int64 // no tick is skipped before this instant; see watchTime
+	isResumed  atomic.Bool  // the next tick is not postponed, or wake has been signaled
+	wake       chan struct{}
+}
 
 // Run performs the engine's background work until ctx is done, and then returns nil. That work includes timers, $SYS
 // topics, large sets of retained messages, and acknowledgements that wait for the store.
 func (e *Engine) Run(ctx context.Context) error {
-	tick := time.NewTimer(periodic.Until(timerwheel.Tick))
+	tick := time.NewTimer(0)
 	defer tick.Stop()
+	setTick := func(wait time.Duration) {
+		e.ticks.at.Store(e.time() + int64(wait))
+		tick.Reset(wait)
+	}
+	setTick(periodic.Until(timerwheel.Tick))
 	var wg sync.WaitGroup
 	wg.Go(func() { e.followCommits(ctx) })
 	defer wg.Wait()
 	e.ReportLostConnections()
-	for allowedGap := stallLimit; ; {
+	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			now := e.now()
-			if t := e.timeline.At(now); t-e.clock.Load() > int64(allowedGap) {
-				e.woke.Store(t)
+			e.runTick()
+			setTick(e.planTick())
+		case <-e.ticks.wake:
+			if wait := periodic.Until(timerwheel.Tick); e.time()+int64(wait+time.Millisecond) < e.ticks.at.Load() {
+				setTick(wait)
 			}
-			allowedGap = stallLimit + e.runTick(tick, now)
 		case <-e.dueTimers.wake:
 			e.stepping.Lock()
 			e.fireTimers(1)
@@ -51,47 +68,72 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 }
 
-// runTick calls advance and sets tick for the next call. It returns idleTick if that call may be postponed, and otherwise 0.
-//
-// No work waits for a postponed tick: idleTimer is set before Advance and nextDeadline look for work, so they see all that
-// was added earlier, and whoever adds work later calls resumeTicks.
-func (e *Engine) runTick(tick *time.Timer, now time.Time) time.Duration {
-	if e.links.on.Load() || e.replicated.Load() || e.guest != nil { // the state of a cluster is polled
-		e.idleTimer.Store(nil)
-		tick.Reset(periodic.Until(timerwheel.Tick))
-		e.advance(now, 1)
-		return 0
+// runTick notices a stall, and does the work that is due. No work waits for a postponed tick: advance and planTick see all that was
+// added before isResumed is cleared, and whoever adds work later calls resumeTicks or tickBy.
+func (e *Engine) runTick() {
+	now := e.now()
+	t, last := e.timeline.At(now), e.clock.Load()
+	// While no tick is skipped, a slow tick counts too, because the process may have been suspended during it.
+	due := e.ticks.at.Load()
+	if last < e.ticks.watchUntil.Load() {
+		due = min(due, last+int64(timerwheel.Tick))
 	}
-	tick.Reset(periodic.Until(idleTick))
-	e.idleTimer.Store(tick)
+	if t-due > int64(stallLimit-timerwheel.Tick) {
+		e.woke.Store(t)
+	}
+	e.ticks.isResumed.Store(e.isClustered())
 	e.advance(now, 1)
-	// The margin of stallLimit ensures that no timer expires during a stall that is too short to be noticed.
-	if horizon := e.clock.Load() + int64(idleTick+stallLimit); e.nextDeadline(horizon) < horizon {
-		e.resumeTicks()
-		return 0
+	e.settle()
+}
+
+// planTick returns the time until the next tick.
+func (e *Engine) planTick() time.Duration {
+	e.ticks.at.Store(math.MaxInt64)
+	soonest, poll := periodic.Until(timerwheel.Tick), idleTick
+	if e.isClustered() || e.clock.Load() < e.ticks.watchUntil.Load() {
+		return soonest
 	}
-	return idleTick
+	if e.scheduler.IsResting() {
+		poll = periodic.RestPeriod
+	}
+	now := e.time()
+	next := e.nextDeadline(now + int64(periodic.Until(poll)))
+	if due := e.space.dueAt.Load(); due != 0 {
+		next = min(next, max(due, now+int64(idleTick)))
+	}
+	return max(time.Duration(next-now), soonest)
 }
 
 // resumeTicks brings a postponed tick forward, because there may be new work for Advance.
 func (e *Engine) resumeTicks() {
-	if tick := e.idleTimer.Load(); tick != nil && e.idleTimer.CompareAndSwap(tick, nil) {
-		tick.Reset(periodic.Until(timerwheel.Tick))
+	if t := &e.ticks; !t.isResumed.Load() && !t.isResumed.Swap(true) {
+		select {
+		case t.wake <- struct{}{}:
+		default: // a signal is already pending
+		}
 	}
+}
+
+// tickBy is resumeTicks for a new deadline, which nextDeadline already returns.
+func (e *Engine) tickBy(deadline int64) {
+	if deadline < e.ticks.at.Load() {
+		e.resumeTicks()
+	}
+}
+
+// watchUntil makes the engine skip no tick before the given instant.
+func (e *Engine) watchUntil(end int64) {
+	for until := &e.ticks.watchUntil; ; {
+		if old := until.Load(); old >= end || until.CompareAndSwap(old, end) {
+			break
+		}
+	}
+	e.resumeTicks()
 }
 
 // nextDeadline returns when the next timer, $SYS publication or delayed message is due, or horizon if that is earlier.
 func (e *Engine) nextDeadline(horizon int64) int64 {
-	e.stepping.Lock()
-	defer e.stepping.Unlock()
-	next := e.wheel.Next(horizon)
-	s := e.settings.Load()
-	if s.SysHeartbeat > 0 {
-		next = min(next, e.heartbeatDue)
-	}
-	if s.SysInterval > 0 {
-		next = min(next, e.sysDue)
-	}
+	next := min(e.wheel.Next(horizon), e.nextSysDeadline())
 	if at := e.delayed.next.Load(); at > 0 {
 		next = min(next, at)
 	}
@@ -122,7 +164,7 @@ type timerOwner interface {
 // setTimer schedules t to fire at when, unless it is already scheduled to fire earlier.
 func (e *Engine) setTimer(t *timer, when int64) {
 	e.wheel.Set(t, when)
-	e.resumeTicks()
+	e.tickBy(when)
 }
 
 // Advance performs the background work that is due at now. Tests and programs with their own main loop call it instead
@@ -159,7 +201,9 @@ func (e *Engine) advance(now time.Time, timerRounds int) {
 	e.readAhead.tick(e, t)
 	e.releaseCommitted()
 	e.unportable.tick(e, t)
+	e.sys.mu.Lock()
 	e.sysTick(t)
+	e.sys.mu.Unlock()
 	e.runPumps(maxPumps)
 }
 

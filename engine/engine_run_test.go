@@ -13,20 +13,18 @@ import (
 // An engine whose clients are silent ticks rarely, and still meets a deadline that arises between two ticks.
 func TestIdleEngineTicksRarely(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		var reads atomic.Int64
+		var ticks atomic.Int64
 		w := newWorld(t, func(o *Options) {
-			o.Now = func() time.Time {
-				reads.Add(1)
-				return time.Now()
-			}
+			o.Now = time.Now
+			o.ClockCorrection = func(time.Time) time.Duration { ticks.Add(1); return 0 } // each tick calls it once
 		})
 		go w.e.Run(t.Context())
 		w.connect(packet.V5, "silent", func(c *packet.Connect) { c.KeepAlive = 3600 })
 		time.Sleep(35 * time.Second) // until after the timeout for CONNECT and a heartbeat in $SYS
-		reads.Store(0)
+		ticks.Store(0)
 		time.Sleep(20 * time.Second)
-		if n := reads.Load(); n > 25 {
-			t.Errorf("the idle engine read the clock %d times in 20 s, want about 20", n)
+		if n := ticks.Load(); n > 25 {
+			t.Errorf("the idle engine ticked %d times in 20 s, want about 20", n)
 		}
 
 		for delay := 50 * time.Millisecond; delay < 4*time.Second; delay += 370 * time.Millisecond {

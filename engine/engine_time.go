@@ -94,6 +94,7 @@ func (e *Engine) followWallClock(now time.Time) {
 	}
 	e.persistedSkew += int64(step)
 	e.reportUnsetClock()
+	e.scheduler.Notify() // deadlines at a fixed date have moved
 	e.workers.start(func() {
 		if correctsStart {
 			e.ageRestored()

@@ -62,7 +62,7 @@ func (e *Engine) SetZone(name string, z Zone) error {
 	}
 	e.zones.binding.Store(binding)
 	e.zones.refusing.Store(refusing)
-	e.limitsVersion.Add(1)
+	e.noteLimitsChanged()
 	return nil
 }
 
@@ -102,4 +102,10 @@ func (e *Engine) storedZone(stored string) *zoneRef {
 		return z
 	}
 	return e.zoneRef(DefaultZoneName)
+}
+
+// noteLimitsChanged follows each change of a zone, a listener or a tenant.
+func (e *Engine) noteLimitsChanged() {
+	e.limitsVersion.Add(1)
+	e.scheduler.Wake()
 }

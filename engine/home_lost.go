@@ -39,7 +39,10 @@ type losses struct {
 }
 
 // abandonOrder records that newer messages may overtake earlier ones. The next tick counts that, and raises an alarm.
-func (l *losses) abandonOrder() { l.abandoned.Store(true) }
+func (l *losses) abandonOrder() {
+	l.abandoned.Store(true)
+	l.e.resumeTicks()
+}
 
 // waitForHome decides about a client whose session is on a node that is down. unknown says that no running node knows
 // whether the client has a session there.

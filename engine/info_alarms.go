@@ -68,6 +68,7 @@ func (a *Alarms) Raise(al Alarm) {
 	}
 	a.raised[al.ID] = al
 	a.mu.Unlock()
+	a.e.scheduler.Wake()
 	if !al.Logged {
 		a.logRaised(al)
 	}
@@ -130,6 +131,14 @@ func (a *Alarms) List() []Alarm {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.SortedFunc(maps.Values(a.raised), func(x, y Alarm) int { return strings.Compare(x.ID, y.ID) })
+}
+
+// needPolls reports whether an alarm is raised that prevents a rest. That about the machine's CPUs does not: a rest can only help them.
+func (a *Alarms) needPolls() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	_, isMachineBusy := a.raised[alarm.CPUHighWatermark.ID()]
+	return len(a.raised) > 1 || len(a.raised) == 1 && !isMachineBusy
 }
 
 // History returns up to Settings.AlarmHistory cleared alarms, newest first.

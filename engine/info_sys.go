@@ -2,9 +2,21 @@ package engine
 
 import (
 	"fmt"
+	"math"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"time"
 )
+
+// sysTopics is the state of the periodic $SYS topics.
+type sysTopics struct {
+	subscriptions atomic.Int64 // to filters under $SYS
+
+	mu                sync.Mutex // held during a publication
+	due, heartbeatDue int64      // 0 before the first publication
+	mosquitto         mosquittoSys
+}
 
 // publishSys publishes a message under $SYS/brokers/{node}/.
 func (e *Engine) publishSys(name string, payload []byte, retain bool) {
@@ -14,28 +26,57 @@ func (e *Engine) publishSys(name string, payload []byte, retain bool) {
 func (e *Engine) publishOwn(name string, payload []byte, retain bool) {
 	b := e.borrowBatch()
 	defer b.release()
+	b.load.isSys = true
 	if _, err := b.inject(&Message{Topic: name, Payload: payload, Retain: retain, Sys: true, From: e.node}, true); err != nil {
 		e.log.Debug("$SYS message not published", "topic", name, "err", err)
 	}
 }
 
-// sysTick publishes the $SYS topics that are due. e.stepping is held.
+// nextSysDeadline returns when the next topics are due. A resting node publishes them only with its polls, unless they have a reader.
+func (e *Engine) nextSysDeadline() int64 {
+	next, s := int64(math.MaxInt64), e.settings.Load()
+	if e.scheduler.IsResting() && e.sys.subscriptions.Load() == 0 && e.hooks.Load().deriver == nil {
+		return next
+	}
+	e.sys.mu.Lock()
+	defer e.sys.mu.Unlock()
+	if s.SysHeartbeat > 0 {
+		next = e.sys.heartbeatDue
+	}
+	if s.SysInterval > 0 {
+		next = min(next, e.sys.due)
+	}
+	return next
+}
+
+// refreshSys publishes the topics that a rest has postponed, so that a new reader finds current retained messages. No lock is held.
+func (e *Engine) refreshSys() {
+	if e.mayRest == nil || !e.sys.mu.TryLock() { // a publication in progress does the same
+		return
+	}
+	defer e.sys.mu.Unlock()
+	if e.sys.due != 0 && !e.halted.Load() {
+		e.sysTick(e.time())
+	}
+}
+
+// sysTick publishes the $SYS topics that are due. e.sys.mu is held.
 func (e *Engine) sysTick(now int64) {
 	s := e.settings.Load()
 	// An interval may have been shortened.
-	e.heartbeatDue, e.sysDue = min(e.heartbeatDue, now+int64(s.SysHeartbeat)), min(e.sysDue, now+int64(s.SysInterval))
-	if s.SysHeartbeat > 0 && now >= e.heartbeatDue {
-		e.heartbeatDue = now + int64(s.SysHeartbeat)
+	e.sys.heartbeatDue, e.sys.due = min(e.sys.heartbeatDue, now+int64(s.SysHeartbeat)), min(e.sys.due, now+int64(s.SysInterval))
+	if s.SysHeartbeat > 0 && now >= e.sys.heartbeatDue {
+		e.sys.heartbeatDue = now + int64(s.SysHeartbeat)
 		e.publishSys("uptime", []byte(FormatUptime(time.Duration(now-e.started))), false)
 		e.publishSys("datetime", e.timeline.Time(now).Local().AppendFormat(nil, time.DateTime), false)
 	}
 	if !s.SysMosquitto || s.SysInterval <= 0 {
-		e.mosquittoSys.stop(e)
+		e.sys.mosquitto.stop(e)
 	}
-	if s.SysInterval <= 0 || now < e.sysDue {
+	if s.SysInterval <= 0 || now < e.sys.due {
 		return
 	}
-	e.sysDue = now + int64(s.SysInterval)
+	e.sys.due = now + int64(s.SysInterval)
 	e.publishOwn("$SYS/brokers", []byte(e.node), true)
 	e.publishSys("version", []byte(e.version), true)
 	e.publishSys("sysdescr", []byte(e.descr), true)
@@ -55,7 +96,7 @@ func (e *Engine) sysTick(now int64) {
 		publishMetric("stats/"+st.Name+"/max", st.Max)
 	}
 	if s.SysMosquitto {
-		e.mosquittoSys.publish(e, now)
+		e.sys.mosquitto.publish(e, now)
 	}
 }
 

@@ -56,6 +56,7 @@ func (l *links) noteRoutes() {
 	}
 	l.routes.Load(sum, parts)
 	l.on.Store(true)
+	l.e.scheduler.Wake()
 }
 
 // hasFilterRoute reports whether this node has a route for a filter, not counting share groups. r.mu is held, so filterNode.plain

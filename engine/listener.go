@@ -175,7 +175,7 @@ func (l *Listener) set(o ListenerOptions) error {
 		return fmt.Errorf("listener %s %s: %w: mountpoint must not contain +, # or NUL", o.Protocol, o.Name, ErrBadSetting)
 	}
 	l.opts.Store(&listenerState{o, z})
-	l.e.limitsVersion.Add(1)
+	l.e.noteLimitsChanged()
 	return nil
 }
 
@@ -189,7 +189,7 @@ func (l *Listener) Remove() {
 	if key := (listenerKey{o.Protocol, o.Name}); t.m[key] == l {
 		delete(t.m, key)
 	}
-	l.e.limitsVersion.Add(1)
+	l.e.noteLimitsChanged()
 }
 
 // Close is like Remove, but also disconnects the listener's clients as [Engine.DisconnectClients] does, and returns their number.
@@ -275,7 +275,7 @@ func (l *Listener) Accept(info ConnInfo, t Transport) (*Conn, error) {
 	c.timer.Owner = c
 	c.lastSeen.Store(now)
 	if idle := st.zone.load().IdleTimeout; idle > 0 {
-		e.setTimer(&c.timer, now+int64(idle))
+		c.setTimeout(now, now+int64(idle))
 	}
 	return c, nil
 }

@@ -302,6 +302,10 @@ func (r *router) count(u *sub, local bool, d int32) {
 			r.row(u.Filter, d > 0)
 		}
 	}
+	if topic.IsSys(node.filter) {
+		u.s.e.sys.subscriptions.Add(int64(d))
+		u.s.e.resumeTicks()
+	}
 	if u.s.kind != kindLink && !u.s.kind.has(isClient) {
 		node.hidden += d
 	}

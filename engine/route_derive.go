@@ -29,6 +29,7 @@ func (e *Engine) SetDeriver(d Deriver) {
 	t.deriver = d
 	t.derivers++
 	t.rebuild()
+	e.scheduler.Wake()
 }
 
 // The limits of what one message or event may republish, directly and indirectly.

@@ -372,6 +372,9 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		at.awaitsCuts = true
 		return packet.Success
 	}
+	if topic.IsSys(bare) {
+		b.e.refreshSys()
+	}
 	u := newSub(c.session, x)
 	u.storeParts(parts)
 	if _, code := b.e.addSubOf(b, c, u, at.replay); code.Failed() {

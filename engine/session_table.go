@@ -45,6 +45,9 @@ const (
 // indexSession adds s to the table or updates its weights. sessions.mu is held.
 func (e *Engine) indexSession(s *Session) {
 	e.sessions.tree.Set(s.clientID, s, s.weights())
+	if s.kind == kindOutbox { // one that was restored or adopted needs a consumer
+		e.scheduler.Notify()
+	}
 	e.gaugeSessions()
 }
 

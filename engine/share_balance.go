@@ -493,6 +493,7 @@ func (e *Engine) watch(g *shareGroup) {
 	e.shares.mu.Lock()
 	defer e.shares.mu.Unlock()
 	e.shares.watched = append(e.shares.watched, g)
+	e.resumeTicks()
 }
 
 // tickShares does what no event triggers: it passes backlogs to other nodes, repeats postponed balances, and withdraws

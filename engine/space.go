@@ -231,6 +231,9 @@ func (sp *space) schedule(used, step int64, interval, took time.Duration) {
 	}
 	sp.restsUntil.Store(now + int64(4*took))
 	sp.dueAt.Store(due)
+	if due != 0 {
+		sp.e.tickBy(due)
+	}
 }
 
 // overdraw reports whether the store takes size more bytes from another node. A full store takes them from its reserve, because their

@@ -160,6 +160,7 @@ func (k Streams) Define(all []StreamDefinition) error {
 	t.definitions.Store(new(cloneDefinitions(all)))
 	t.checkAt.Store(0)
 	t.fire(nil)
+	t.e.scheduler.Notify()
 	return nil
 }
 

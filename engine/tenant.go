@@ -229,7 +229,7 @@ func (e *Engine) SetTenants(all []Tenant) error {
 	if len(old) > 0 != (len(next) > 0) { // see reserves
 		e.CleanACLAll()
 	}
-	e.limitsVersion.Add(1)
+	e.noteLimitsChanged()
 	if len(old)+len(next) > 0 {
 		e.space.dueAt.Store(1)
 	}

@@ -32,7 +32,7 @@ func (n *Node) clockOptions(ctx context.Context) (o engine.Options) {
 const clockLagFile = "clock-lag"
 
 const (
-	clockLagInterval = 250 * time.Millisecond
+	clockLagInterval = 200 * time.Millisecond // a multiple of the engine's tick, so that it needs no wakeup of its own
 	// clockLagHold is how long a larger lag stays recorded while the engine stores its deadlines again.
 	clockLagHold = time.Minute
 )
@@ -54,7 +54,7 @@ func (n *Node) recordClockLag(ctx context.Context) {
 			case <-ctx.Done():
 			}
 		}
-		running = periodic.Sleep(ctx, clockLagInterval)
+		running = periodic.Sleep(ctx, periodic.Until(clockLagInterval))
 		lag := n.cluster.ClockLag()
 		if lag >= recorded || n.cluster.IsClockInDoubt() {
 			seenAt = time.Now()

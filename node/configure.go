@@ -40,6 +40,7 @@ type configState struct {
 	// loadID identifies the last successful start or reload, and is "" until then. It is guarded like awaitsRestart.
 	loadID string
 
+	fileUsersMu    sync.RWMutex              // held to read FileUsers of the loaded configuration; see releaseFileUsers
 	passwordsSince atomic.Pointer[time.Time] // when a reload has added a password file, or nil
 	removedUsers   sync.Map                  // its keys are the users that a reload has removed from that file
 
@@ -212,6 +213,7 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 		n.logACL()
 	}
 	n.listeners.Configure(next)
+	n.engine.Scheduler().Notify()
 	if slices.ContainsFunc(sortedKeys(newZones), func(name string) bool { return next.Zone(name).Anonymous < old.Zone(name).Anonymous }) {
 		_ = n.engine.RecheckLogins(n.backgroundCtx) // it fails only when the node stops
 	}
@@ -327,6 +329,7 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 	if len(what) > 1 && !slices.Contains(what, "configuration") && n.Config().Mosquitto() == nil && n.EditedConfigFile() != "" { // "systemctl reload" is expected to reload everything
 		n.log.Warn("the configuration file has changed and was not reloaded: run lacewing ctl reload configuration, or restart the node", "file", n.conf.file)
 	}
+	defer n.engine.Scheduler().Notify()
 	var reloaded []string
 	var errs []error
 	for _, w := range what {

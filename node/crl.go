@@ -19,8 +19,8 @@ const crlInterval = time.Second
 // followCRLs reloads CRL files when they change, and raises an alarm while one is out of date.
 func (n *Node) followCRLs(ctx context.Context) {
 	seen := map[string]string{} // stamps by key
-	for {
-		all := n.crls.All()
+	for scheduler := n.engine.Scheduler(); ; {
+		changed, all := scheduler.Changed(), n.crls.All()
 		for key := range seen {
 			if !slices.ContainsFunc(all, func(c *certs.CRL) bool { return c.Key == key }) { // the listener no longer has a file
 				delete(seen, key)
@@ -47,7 +47,7 @@ func (n *Node) followCRLs(ctx context.Context) {
 			admin.SetAlarm(n.engine.Alarms(), alarm.CRLExpired.NewFor(c.Key, summary))
 		}
 		select {
-		case <-periodic.Next(crlInterval):
+		case <-scheduler.NextAt(periodic.SteadyIf(len(all) > 0, periodic.Unused), crlInterval, changed):
 		case <-ctx.Done():
 			return
 		}

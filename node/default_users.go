@@ -46,9 +46,18 @@ func (n *Node) openConfiguredCredentials() error {
 
 // shareConfiguredCredentials keeps the cluster informed about the credentials that the node states, until ctx ends.
 func (n *Node) shareConfiguredCredentials(ctx context.Context) {
-	for n.credentials != nil && periodic.Sleep(ctx, 5*time.Second) {
-		n.credentials.Share(ctx)
+	if n.credentials == nil {
+		return
 	}
+	select {
+	case <-n.configured: // the engine exists
+	case <-ctx.Done():
+		return
+	}
+	n.engine.Scheduler().Run(ctx, 5*time.Second, func() periodic.Pace {
+		n.credentials.Share(ctx)
+		return periodic.Relaxed
+	})
 }
 
 // createDefaultUsers applies the default admin user, the bootstrap API key and the keys of management.bootstrap_file.

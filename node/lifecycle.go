@@ -35,6 +35,8 @@ type lifecycle struct {
 	isAboutToStop atomic.Bool           // see delayStop
 	unsafeStart   atomic.Pointer[error] // what pollSafeStart is waiting for, or nil
 
+	areListenersReviewed atomic.Bool // no request has come since the last call of reviewListeners
+
 	background     sync.WaitGroup
 	backgroundCtx  context.Context // ends when stopBackground is called
 	stopBackground context.CancelFunc
@@ -88,7 +90,7 @@ const startWait = 10 * time.Second
 func (l *lifecycle) holdUntilServing(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		path := r.URL.Path
-		isProbe := path == "/livez" || strings.HasPrefix(path, "/readyz")
+		isProbe := isProbe(r)
 		if !isClosed(l.serving) && !isProbe {
 			select {
 			case <-l.serving:

@@ -61,7 +61,7 @@ func (n *Node) reportClosedListeners() {
 func (n *Node) reportMissingListeners() {
 	cfg, summary := n.Config(), ""
 	needsListener := !n.IsTiebreaker() && !n.isEmbedded
-	if needsListener && len(cfg.Listeners())+len(cfg.WithheldListeners()) == 0 && len(n.listeners.Endpoints()) == 0 {
+	if needsListener && len(n.listeners.Endpoints()) == 0 && len(cfg.Listeners())+len(cfg.WithheldListeners()) == 0 {
 		summary = "all MQTT listeners are off, so no client can connect; the log of the start names a listener that could not be translated; " +
 			"to open one, set listener.tcp.external"
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -17,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 )
@@ -51,6 +53,7 @@ func TestLivezFailsWhileAnEventLoopIsStuck(t *testing.T) {
 	defer client.Leave()
 	testkit.Must(t, client.Publish("block", 0, false, ""))
 	<-entered
+	testkit.Eventually(t, "the loop is busy", func() bool { return n.driver.BusyFor() > 10*time.Millisecond })
 	testkit.Eventually(t, "/livez fails", func() bool {
 		for range stuckAfter {
 			n.liveness.check()
@@ -59,13 +62,14 @@ func TestLivezFailsWhileAnEventLoopIsStuck(t *testing.T) {
 	})
 	release()
 	testkit.Eventually(t, "/livez succeeds again", func() bool { return livez() == 200 })
+	testkit.Eventually(t, "the loop is parked", func() bool { return n.driver.BusyFor() == 0 })
 }
 
 // A loop that is slow, but answers within stuckAfter checks, is alive however much time passes between the checks.
 func TestSlowEventLoopIsAlive(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		answered := false
-		l := &liveness{log: slog.New(slog.DiscardHandler), probe: func() func() bool {
+		l := &liveness{log: slog.New(slog.DiscardHandler), scheduler: new(periodic.Scheduler), busyFor: func() time.Duration { return 0 }, probe: func() func() bool {
 			answered = false
 			return func() bool { return answered }
 		}}
@@ -97,6 +101,7 @@ func TestWatchdogStopsWhileAnEventLoopIsStuck(t *testing.T) {
 		n := &Node{}
 		n.liveness.log = slog.New(slog.DiscardHandler)
 		n.liveness.probe = func() func() bool { return func() bool { return !stuck.Load() } }
+		n.liveness.scheduler, n.liveness.busyFor = new(periodic.Scheduler), func() time.Duration { return 0 }
 		go n.liveness.run(t.Context())
 		go n.feedWatchdog(supervisor, t.Context().Done())
 		fed := func() (fed bool) {
@@ -116,4 +121,37 @@ func TestWatchdogStopsWhileAnEventLoopIsStuck(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A loop that gets stuck during a rest fails the first request after stuckAfter seconds. One that the pause of the process has interrupted does not.
+func TestLoopGetsStuckDuringARest(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		after          time.Duration
+		answers, fails bool
+	}{
+		{"slow", 28 * time.Second, false, false},
+		{"stuck", 30 * time.Second, false, true},
+		{"stuck beyond the next poll", 70 * time.Second, false, true},
+		{"paused", 40 * time.Second, true, false},
+	} {
+		testkit.RunBubble(t, c.name, func(t *testing.T) {
+			var since atomic.Pointer[time.Time]
+			l := &liveness{log: slog.New(slog.DiscardHandler), scheduler: new(periodic.Scheduler)}
+			l.probe = func() func() bool {
+				isAnswered := since.Load() == nil || c.answers
+				return func() bool { return isAnswered }
+			}
+			l.busyFor = func() time.Duration { return time.Since(*cmp.Or(since.Load(), new(time.Now()))) }
+			go l.run(t.Context())
+			l.scheduler.Settle()
+			synctest.Sleep(periodic.Linger)
+			l.scheduler.Settle()
+			synctest.Sleep(periodic.Until(time.Minute) + time.Minute + 5*time.Second)
+			since.Store(new(time.Now()))
+			if synctest.Sleep(c.after); (l.err() != nil) != c.fails {
+				t.Errorf("got %v", l.err())
+			}
+		})
+	}
 }

@@ -140,7 +140,7 @@ func (n *Node) httpHandler(kind impl.Kind) http.Handler {
 	if n.mgmt.wrap != nil {
 		h = n.mgmt.wrap(h)
 	}
-	return n.holdUntilServing(h)
+	return n.holdUntilServing(n.wakeForRequests(h))
 }
 
 // machineSampler returns a function that samples CPU and memory usage for the metrics history.

@@ -49,13 +49,11 @@ const sweepInterval = time.Minute
 // followMetadata applies changes to the stored configuration and plugin states, from whichever node they come. It also
 // periodically retries plugins that failed to start and, on the leader, deletes expired bans and memberships.
 func (n *Node) followMetadata(ctx context.Context) {
-	tick := time.NewTicker(sweepInterval)
-	defer tick.Stop()
 	var clock cautiousClock
 	clock.read(time.Now(), n.now())
 	rejections := &rejectionLog{log: n.log, onLasting: n.closeIfOutdated}
 	defer rejections.update(nil)
-	for {
+	for sweep := n.engine.Scheduler().Next(sweepInterval); ; {
 		applied, _, _ := n.conf.progress.get()
 		select {
 		case <-ctx.Done():
@@ -66,7 +64,8 @@ func (n *Node) followMetadata(ctx context.Context) {
 			n.applyStored(ctx, applied, rejections)
 		case <-applied.pluginStates:
 			n.applyStored(ctx, applied, rejections)
-		case <-tick.C:
+		case <-sweep:
+			sweep = n.engine.Scheduler().Next(sweepInterval)
 			now := clock.read(time.Now(), n.now())
 			if err := errors.Join(n.meta.CompleteSettings(ctx), n.plugins.Sync(ctx)); err != nil { // the plugin set has already logged the first failure
 				n.log.Debug("retrying plugins failed", "err", err)
@@ -74,7 +73,7 @@ func (n *Node) followMetadata(ctx context.Context) {
 			if n.gate.Has(gate.Applying) {
 				n.applyStored(ctx, applied, rejections)
 			} else if !n.isImporting() {
-				n.openListeners(false) // an import may have been abandoned
+				n.reviewListeners()
 			}
 			if n.meta.Leads() {
 				if err := n.meta.SweepBans(ctx, now); err != nil && ctx.Err() == nil {

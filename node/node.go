@@ -254,6 +254,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	}
 	n.logging.followConnections(n.engine)
 	n.memory = host.NewMemoryGuard(n.engine, n.memoryLimit.Apply)
+	n.memory.MayRest = !n.isEmbedded && n.sockets == nil // a simulation also shares its process
 	n.startStoreLimit(background, cfg)
 	n.reportRejected(rejected)
 	n.reportLiteralCookie(n.literalCookie)
@@ -327,7 +328,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	n.confirmStart(ctx)
 	close(n.serving)
 	n.openListeners(false) // the metadata may have changed since they were bound
-	n.background.Go(func() { n.monitor.Run(background) })
+	n.background.Go(func() { n.monitor.Run(background, n.engine.Scheduler()) })
 	n.background.Go(func() { n.liveness.run(background) })
 	n.background.Go(func() { n.mgmt.services.Audit.Run(background) })
 	n.background.Go(func() { n.mgmt.services.Accounts.RunLogouts(background) })
@@ -382,7 +383,7 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil, Tiebreaker: n.IsTiebreaker(),
 		Replicated: n.replicator != nil && n.replicator.Replicated(), QueueMemory: n.queueMemory, LoadWatcher: load,
 		ClockCorrection: clock.ClockCorrection, ClockInDoubt: clock.ClockInDoubt, ClockIsSet: clock.ClockIsSet, ClockAdvance: clock.ClockAdvance,
-		TombstoneMemory: int64(memoryLimit / tombstoneShare), ReadAheadMemory: int64(memoryLimit / readAheadShare),
+		TombstoneMemory: int64(memoryLimit / tombstoneShare), ReadAheadMemory: int64(memoryLimit / readAheadShare), MayRest: n.mayRest,
 	})
 	load.end()
 	switch {
@@ -414,7 +415,8 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 		return fmt.Errorf("start transport: %w", err)
 	}
 	n.startRegistry()
-	n.liveness.probe, n.liveness.log = n.driver.Probe, n.log
+	n.liveness.probe, n.liveness.busyFor, n.liveness.scheduler, n.liveness.log = n.driver.Probe, n.driver.BusyFor, n.engine.Scheduler(), n.log
+	n.crls.Changed = n.engine.Scheduler().Notify
 	n.listeners = n.newListeners()
 	n.monitor = host.NewMonitor(n.engine.Alarms(), host.MachineGauges(n.connections, n.maxConnections), cfg)
 	n.plugins = plugins.NewSet(plugins.Options{

@@ -9,7 +9,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
-	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 )
 
@@ -93,7 +92,7 @@ func (n *Node) logReadiness(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-periodic.Next(readinessInterval):
+		case <-n.engine.Scheduler().Next(readinessInterval):
 		}
 		switch err := n.checkReadyForRole(); {
 		case errors.Is(err, errStopping), errors.Is(err, errDraining):

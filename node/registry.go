@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	registryPollInterval = 200 * time.Millisecond // between checks whether the registry is needed
+	registryPollInterval = 200 * time.Millisecond // between attempts to release the wills that are held since a restart
 	registryFlushTimeout = 2 * time.Second        // for delivering queued reports at shutdown
 )
 
@@ -38,18 +38,24 @@ func (n *Node) startRegistry() {
 func (n *Node) followRegistry(ctx context.Context) {
 	for enabled := false; ; {
 		liveness, members := n.meta.Watch(raftstore.LivenessTable), n.meta.Watch(raftstore.Members)
+		homes, leadership := n.meta.Watch(raftstore.Homes), n.meta.Watch(raftstore.Leadership)
 		enabled = n.updateRegistryUse(ctx, enabled)
-		interval := registryPollInterval
-		if len(n.meta.Members()) == 1 && !enabled && !n.engine.HoldsWills() {
-			interval = time.Second // nothing changes on a standalone node until another one joins
+		// No watcher reports a change of raft's own list of members, but the tables follow it.
+		pace, interval := periodic.Relaxed, time.Second
+		if n.engine.HoldsWills() || !enabled && len(n.meta.Members()) > 1 {
+			pace, interval = periodic.Steady, registryPollInterval
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-periodic.Next(interval):
+		case <-n.engine.Scheduler().NextAt(pace, interval, nil):
+			continue
 		case <-liveness: // react at once, because earlier clients are not registered
 		case <-members:
+		case <-homes:
+		case <-leadership:
 		}
+		n.engine.Scheduler().Wake() // the node may no longer be alone
 	}
 }
 

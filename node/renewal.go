@@ -26,7 +26,8 @@ func (n *Node) followCertificates(ctx context.Context) {
 	for {
 		_ = n.retryListeners()     // an alarm has the errors
 		n.reportMissingListeners() // a gateway may have been loaded or unloaded
-		watcher.Check(n.certificates())
+		all := n.certificates()
+		watcher.Check(all)
 		changes := watcher.DescribeChanges()
 		if changes != "" {
 			changes += "; correct the files, or if that is intended, run lacewing ctl reload certificates --all-nodes"
@@ -38,7 +39,7 @@ func (n *Node) followCertificates(ctx context.Context) {
 			f.Changed() // the first call for a new listener records the version that it has loaded
 		}
 		select {
-		case <-periodic.Next(certificateInterval):
+		case <-n.engine.Scheduler().NextAt(periodic.SteadyIf(len(all) > 0, periodic.Relaxed), certificateInterval, nil):
 		case <-ctx.Done():
 			return
 		}

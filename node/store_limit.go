@@ -175,7 +175,7 @@ func (n *Node) followStoreShare(ctx context.Context, cfg *config.Config) {
 		}
 		select {
 		case <-changed:
-		case <-time.After(storeLimitInterval):
+		case <-n.engine.Scheduler().Next(storeLimitInterval):
 		case <-ctx.Done():
 			return
 		}

@@ -2,6 +2,7 @@ package plugins
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -23,6 +24,9 @@ type Health interface {
 	// block.
 	Health() []Outage
 }
+
+// idler is a [Health] that can be without dependencies. It is not polled meanwhile, and calls [periodic.Scheduler.Notify] when it gets one.
+type idler interface{ IsIdle() bool }
 
 // Outage is a problem with a dependency of a plugin.
 type Outage struct {
@@ -58,7 +62,7 @@ const healthInterval = time.Second
 type healthWatch struct {
 	set    *Set
 	plugin string
-	ended  chan struct{}
+	cancel context.CancelFunc
 
 	mu      sync.Mutex
 	outages []Outage // the problems at the last poll; guarded by mu
@@ -67,17 +71,17 @@ type healthWatch struct {
 
 // watchHealth polls h until stop is called. Each plugin has its own goroutine, so one that blocks delays no other.
 func (s *Set) watchHealth(e *entry, h Health) *healthWatch {
-	w := &healthWatch{set: s, plugin: e.Name, ended: make(chan struct{})}
-	go func() {
-		for {
-			select {
-			case <-w.ended:
-				return
-			case now := <-periodic.Next(healthInterval):
-				w.update(h.Health(), now)
-			}
-		}
-	}()
+	ctx, cancel := context.WithCancel(context.Background())
+	w, scheduler := &healthWatch{set: s, plugin: e.Name, cancel: cancel}, new(periodic.Scheduler)
+	if s.opt.Engine != nil {
+		scheduler = s.opt.Engine.Scheduler()
+	}
+	go scheduler.Run(ctx, healthInterval, func() periodic.Pace {
+		plugin, canIdle := h.(idler)
+		isIdle := canIdle && plugin.IsIdle() // first, so that the last problem is seen to end
+		w.update(h.Health(), time.Now())
+		return periodic.SteadyIf(!isIdle, periodic.Unused)
+	})
 	return w
 }
 
@@ -143,7 +147,7 @@ func (w *healthWatch) stop() {
 	if w == nil {
 		return
 	}
-	close(w.ended)
+	w.cancel()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, a := range w.outages {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // writer is the committer's state.
@@ -44,6 +45,8 @@ type writer struct {
 	watchedFile *watched // the newest segment
 	watchAt     time.Time
 
+	ownScheduler periodic.Scheduler // for a client that has none
+
 	faulty    bool
 	faultAt   time.Time
 	retryAt   time.Time
@@ -62,11 +65,14 @@ func (d *Disk) commit() {
 	defer d.tasks.Done()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
-	for {
+	for poll := d.nextPoll(); ; {
 		final := false
 		select {
 		case <-d.wake:
 		case <-timer.C:
+		case <-poll:
+			poll = d.nextPoll()
+			d.stale.Store(true)
 		case <-d.stopCommitter:
 			final = true
 		case result := <-d.handOver:
@@ -82,8 +88,22 @@ func (d *Disk) commit() {
 		}
 		if wait > 0 {
 			timer.Reset(wait)
+		} else {
+			timer.Stop()
 		}
 	}
+}
+
+// nextPoll returns a channel that is closed when an idle store has to check the free space and its files. A rest of the node postpones
+// only that: each round checks them too, unless its readings are recent.
+func (d *Disk) nextPoll() <-chan struct{} {
+	if d.spaceFS == nil && d.watchedDir == nil {
+		return nil
+	}
+	if c, ok := d.client.(interface{ Scheduler() *periodic.Scheduler }); ok {
+		return c.Scheduler().Next(pollInterval)
+	}
+	return d.ownScheduler.Next(pollInterval)
 }
 
 // round writes the staged changes and publishes the result. It returns the time until the next round is due, or 0 if
@@ -150,9 +170,6 @@ func (d *Disk) untilNextRound(now time.Time) time.Duration {
 	}
 	if d.kickPending {
 		sooner(d.kickAt)
-	}
-	if d.spaceFS != nil || d.watchedDir != nil {
-		sooner(now.Add(pollInterval))
 	}
 	if at.IsZero() {
 		return 0

@@ -44,7 +44,7 @@ type schedule struct {
 	// Guarded by journal.mu.
 	dueAt   int64
 	timer   *time.Timer // nil before Start, and for a Log
-	armedAt int64       // when the timer fires; it is not stopped by a commit, which is cheaper
+	armedAt int64       // when the timer fires
 	takenAt int64       // when records were last taken
 	sharing sharing
 }
@@ -200,6 +200,11 @@ func (j *journal) noteTaken(groups []*group) {
 	j.taken.Store(j.staged.Load())
 	now := j.now()
 	if len(groups) > 0 {
+		// After a lone commit, the timer would wake the process in vain. Between frequent ones, it is cheaper to leave it running.
+		if j.armedAt != 0 && now-j.takenAt > int64(lazyWriteDelay) {
+			j.timer.Stop()
+			j.armedAt = 0
+		}
 		j.takenAt = now
 		j.sharing.end(now)
 	}

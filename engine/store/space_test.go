@@ -10,10 +10,12 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store/storetest"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -391,4 +393,45 @@ func TestCommitTimeIsMonotonic(t *testing.T) {
 	if total := time.Duration(d.Stats().CommitTimes.Sum) * time.Microsecond; total >= time.Hour {
 		t.Errorf("the commits took %v", total)
 	}
+}
+
+// restingClient belongs to a node that rests.
+type restingClient struct {
+	noop
+	scheduler periodic.Scheduler
+}
+
+func (c *restingClient) Scheduler() *periodic.Scheduler { return &c.scheduler }
+
+// A rest postpones the store's poll, but not the check before a commit, and not the marker after it.
+func TestCommitDuringARest(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		dir, c := filepath.Join(t.TempDir(), "store"), &restingClient{}
+		d, err := Open(Options{Dir: dir})
+		testkit.Must(t, err)
+		_, err = d.Load()
+		testkit.Must(t, err)
+		d.Start(c)
+		c.scheduler.Settle()
+		synctest.Sleep(periodic.Linger)
+		c.scheduler.Settle()
+		synctest.Sleep(periodic.Until(time.Minute) + time.Minute + time.Second)
+
+		d.Want(d.PutRelease(1, 1, 1))
+		if synctest.Sleep(markerDelay); d.marked != d.Staged() || d.armedAt != 0 {
+			t.Errorf("got the marker at %d of %d, and a timer at %d", d.marked, d.Staged(), d.armedAt)
+		}
+		testkit.Must(t, os.RemoveAll(dir))
+		if synctest.Sleep(watchInterval); d.Err() != nil {
+			t.Errorf("the store has polled during the rest: %v", d.Err())
+		}
+		p := d.PutRelease(1, 2, 1)
+		d.Want(p)
+		if synctest.Wait(); d.Committed() >= p || d.Refused() < p {
+			t.Errorf("committed %d and refused %d of %d", d.Committed(), d.Refused(), p)
+		}
+		if err := d.Close(); !errors.Is(err, errDeleted) {
+			t.Errorf("got %v", err)
+		}
+	})
 }

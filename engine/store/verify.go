@@ -15,6 +15,9 @@ import (
 
 // This file finds damage in the segments of a running store, and replaces those of a plain journal.
 
+// verifyStep is how many bytes a check reads at a time. With windowSize, its buffer would be a sixth of an idle node's memory.
+const verifyStep = 128 << 10
+
 // Verify reads the log's files while the log is in use, and returns a [*DamageError] if a part that is still needed is
 // damaged. It calls pace with the size of each part that it has read, and stops if that fails.
 func (l *Log) Verify(pace func(bytes int) error) error {
@@ -122,6 +125,7 @@ func (f logFiles) verify(w *window, base, end engine.Position, prepare func(*os.
 	if err != nil {
 		return err
 	}
+	w.step = verifyStep
 	if file, ok := w.file.(*os.File); ok {
 		prepare(file)
 	}

@@ -56,6 +56,8 @@ type loop struct {
 	ended     bool
 	accepts   map[int32]*acceptor
 
+	busySince atomic.Int64 // when the goroutine was last unparked, counted from loops.origin; 0 while it is parked
+
 	asleep atomic.Bool // the goroutine is parked or about to park
 	// wakeMu keeps wakeFD open during a write. It is not mu, because the woken loop needs that at once.
 	wakeMu   sync.RWMutex
@@ -215,6 +217,7 @@ func (ls *loops) least() *loop {
 
 func (l *loop) run() {
 	defer l.close()
+	defer l.busySince.Store(0)
 	l.batch.FlushRound() // tells the engine that the Batch belongs to an event loop
 	for !l.ended {
 		if l.timing = l.needsSweep(); l.timing {
@@ -222,6 +225,7 @@ func (l *loop) run() {
 			_ = l.outer.SetReadDeadline(time.Now().Add(sweepEvery))
 		}
 		if err := l.raw.Read(l.rounds); err != nil { // the deadline has passed
+			l.noteBusy()
 			l.round(0)
 		}
 		if l.timing {
@@ -239,6 +243,7 @@ func (l *loop) run() {
 // fully read, it parks at once. See DESIGN.md.
 func (l *loop) rounds(uintptr) (done bool) {
 	l.asleep.Store(false)
+	l.noteBusy()
 	for {
 		n := epollNow(l.epfd, l.events)
 		if n > 0 || l.more || l.hasWork.Load() {
@@ -262,11 +267,14 @@ func (l *loop) rounds(uintptr) (done bool) {
 		}
 		l.asleep.Store(true)
 		if !l.hasWork.Load() {
+			l.busySince.Store(0)
 			return false
 		}
 		l.asleep.Store(false)
 	}
 }
+
+func (l *loop) noteBusy() { l.busySince.Store(max(int64(time.Since(l.ls.origin)), 1)) }
 
 // round handles the first n events, runs the work posted by other goroutines, and writes the resulting output.
 func (l *loop) round(n int) {

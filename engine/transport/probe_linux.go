@@ -1,6 +1,9 @@
 package transport
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // probe increments pending once per loop, and has each loop decrement it.
 func (ls *loops) probe(pending *atomic.Int64) {
@@ -10,4 +13,13 @@ func (ls *loops) probe(pending *atomic.Int64) {
 			pending.Add(-1) // the loop is shutting down
 		}
 	}
+}
+
+func (ls *loops) busyFor() (longest time.Duration) {
+	for _, l := range ls.all {
+		if since := l.busySince.Load(); since != 0 {
+			longest = max(longest, time.Since(ls.origin)-time.Duration(since))
+		}
+	}
+	return longest
 }

@@ -2,6 +2,11 @@
 
 package transport
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+)
 
 func (*loops) probe(*atomic.Int64) {}
+
+func (*loops) busyFor() time.Duration { return 0 }

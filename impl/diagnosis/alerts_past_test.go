@@ -20,7 +20,7 @@ func TestPastAlerts(t *testing.T) {
 		w := newNode(t, "n0", "", nil)
 		w.m.o.Dir = dir
 		k := &historyWriter{m: w.m}
-		k.step(t.Context())
+		k.step(t.Context(), false)
 		t.Cleanup(func() { testkit.Must(t, w.m.history.Load().Close()) })
 		return w, k
 	}
@@ -33,16 +33,16 @@ func TestPastAlerts(t *testing.T) {
 	w, k := start()
 	alarms := w.m.o.Engine.Alarms()
 	alarms.Raise(alarm.BackupFailed.New("the disk is full"))
-	k.step(t.Context())
+	k.step(t.Context(), false)
 	admin.SetAlarm(alarms, alarm.BackupFailed.New("another summary"))
-	k.step(t.Context())
+	k.step(t.Context(), false)
 	want(w, 0)
 	alarms.Clear(alarm.BackupFailed.ID())
 	alarms.Raise(alarm.NodeDown.NewFor("n1", "only between two steps"))
 	alarms.Clear(alarm.NodeDown.IDFor("n1"))
 	alarms.Raise(alarm.AuditLog.New("until the restart"))
-	k.step(t.Context())
-	k.step(t.Context())
+	k.step(t.Context(), false)
+	k.step(t.Context(), false)
 	want(w, 2)
 
 	w, _ = start()

@@ -59,7 +59,7 @@ func TestHistoryAfterClockStep(t *testing.T) {
 	for _, now := range []time.Time{caller.Add(-24 * time.Hour), time.Unix(100, 0)} {
 		w := newNode(t, "n0", "", nil)
 		w.m.o.Dir, w.m.o.Now = t.TempDir(), func() time.Time { return now }
-		(&historyWriter{m: w.m}).step(t.Context())
+		(&historyWriter{m: w.m}).step(t.Context(), false)
 		for _, r := range []HistoryRange{{From: caller.Add(-time.Hour)}, {Last: 10 * time.Minute}, {}} {
 			r.Figures = []string{"connections"}
 			h, err := w.m.History(t.Context(), r)

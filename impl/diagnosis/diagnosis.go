@@ -33,7 +33,7 @@ type Options struct {
 	Config func() *config.Config
 	Logger *slog.Logger
 	Now    func() time.Time
-	// Machine reads the process's CPU and memory usage. One goroutine calls it every ten seconds. It may be nil.
+	// Machine reads the process's CPU and memory usage. It is called every ten seconds, and never concurrently. It may be nil.
 	Machine func() Machine
 	// Certificates returns the certificate of each TLS listener that expires first, by listener name. It must be cheap
 	// and safe for concurrent use. It may be nil.
@@ -69,11 +69,12 @@ type Monitor struct {
 	clock   *steadyClock
 
 	sampler
-	history atomic.Pointer[history.File]           // nil while the history is disabled
-	metrics atomic.Pointer[[history.Width]float32] // latest values, indexed like metrics; nil before the first reading
-	events  *eventLog
-	watches watches
-	past    pastAlerts
+	sampling, recording postponable
+	history             atomic.Pointer[history.File]           // nil while the history is disabled
+	metrics             atomic.Pointer[[history.Width]float32] // latest values, indexed like metrics; nil before the first reading
+	events              *eventLog
+	watches             watches
+	past                pastAlerts
 	// drainRequests counts the requests to drain this node that are being checked.
 	drainRequests atomic.Int32
 }
@@ -112,6 +113,12 @@ func (m *Monitor) Run(ctx context.Context) {
 	parts.Go(func() { m.runSampler(ctx) })
 	parts.Go(func() { m.watchServing(ctx) })
 	parts.Wait()
+}
+
+// Refresh takes the samples that a rest of the node has postponed. Call it before reading metrics or alerts.
+func (m *Monitor) Refresh(ctx context.Context) {
+	m.sampling.catchUp(ctx)
+	m.recording.catchUp(ctx)
 }
 
 // Configure applies the current configuration. Call it after each change.

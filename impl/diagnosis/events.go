@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // askEvents is the query for the events of one node. Its arguments are the API request's parameters.
@@ -59,16 +60,10 @@ func (l *eventLog) configure() {
 
 // run moves tallied events to the ring every second until ctx is done.
 func (l *eventLog) run(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			l.gather()
-		}
-	}
+	l.o.Engine.Scheduler().Run(ctx, time.Second, func() periodic.Pace {
+		l.gather()
+		return periodic.Relaxed
+	})
 }
 
 // gather moves the tallied events to the ring.

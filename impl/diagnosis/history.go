@@ -18,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/history"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 const (
@@ -25,12 +26,15 @@ const (
 	historySync = time.Minute // the most that a power loss can lose
 )
 
-// historyWriter writes this node's metrics history. Only one goroutine uses it.
+// historyWriter writes this node's metrics history. One goroutine uses it at a time.
 type historyWriter struct {
 	m      *Monitor
 	before *reading
 	synced time.Time
 	failed bool // the last write failed and was logged
+
+	plannedAt time.Time // when the last step ended
+	restEnd   time.Time // when the next step runs at the latest
 
 	cfg      *config.Config
 	plugins  map[string]bool   // active plugins
@@ -50,21 +54,35 @@ func (m *Monitor) keepHistory(ctx context.Context) {
 			k.logResult(h.Close())
 		}
 	}()
-	timer := time.NewTimer(0) // the first step runs immediately and marks the start
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
-		k.step(ctx)
-		timer.Reset(history.Step - time.Duration(m.o.Now().UnixNano())%history.Step)
+	k.step(ctx, false) // marks the start
+	for m.recording.await(ctx, m.o.Engine.Scheduler(), k.planStep(), k.step) {
 	}
 }
 
-// step writes one record and any new marks.
-func (k *historyWriter) step(ctx context.Context) {
+// planStep returns the time until the next record is due.
+func (k *historyWriter) planStep() time.Duration {
+	k.plannedAt, k.restEnd = time.Now(), time.Now().Add(periodic.Until(periodic.RestPeriod))
+	wait := history.Step - time.Duration(k.m.o.Now().UnixNano())%history.Step
+	if k.restEnd.Sub(k.plannedAt) < wait {
+		k.restEnd = k.restEnd.Add(periodic.RestPeriod)
+	}
+	return wait
+}
+
+// fillRest repeats a record in the steps that a rest has skipped. If the process was paused beyond the end of the rest, they stay a gap.
+func (k *historyWriter) fillRest(h *history.File, at time.Time, metrics *[history.Width]float32) (err error) {
+	if time.Since(k.restEnd) > history.Step {
+		return nil
+	}
+	last := at.Add(-time.Since(k.plannedAt)).Truncate(history.Step) // the wall clock may have been set since that record
+	for t := last.Add(history.Step); t.Before(at.Truncate(history.Step)); t = t.Add(history.Step) {
+		err = cmp.Or(err, h.Put(t, metrics))
+	}
+	return err
+}
+
+// step writes one record and any new marks. afterRest says that steps may have been skipped.
+func (k *historyWriter) step(ctx context.Context, afterRest bool) {
 	m := k.m
 	now := m.read()
 	metrics := record(now, k.before)
@@ -90,6 +108,9 @@ func (k *historyWriter) step(ctx context.Context) {
 		}
 	}
 	err := h.Put(now.at, &metrics)
+	if afterRest {
+		err = cmp.Or(err, k.fillRest(h, now.at, &metrics))
+	}
 	for _, mark := range k.changes(ctx) {
 		mark.At = now.at
 		err = cmp.Or(err, h.Mark(mark))

@@ -3,13 +3,18 @@ package diagnosis
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/history"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestHistoryOfTwoNodes keeps two nodes for half a minute each, one later than the other, changes a setting of both, and asks one of them.
@@ -34,9 +39,9 @@ func TestHistoryOfTwoNodes(t *testing.T) {
 				w.m.o.Config = func() *config.Config { return next }
 			}
 		}
-		writers[0].step(t.Context())
+		writers[0].step(t.Context(), false)
 		if step >= 3 {
-			writers[1].step(t.Context())
+			writers[1].step(t.Context(), false)
 		}
 		now = now.Add(10 * time.Second)
 	}
@@ -71,7 +76,7 @@ func TestHistoryOfTwoNodes(t *testing.T) {
 	}
 	for i, w := range nodes {
 		w.m.o.Config = func() *config.Config { return off }
-		writers[i].step(t.Context())
+		writers[i].step(t.Context(), false)
 	}
 	if _, err := nodes[0].m.History(context.Background(), HistoryRange{}); admin.KindOf(err) != admin.Conflict {
 		t.Errorf("with %s=off: got %v", historyKey, err)
@@ -89,4 +94,62 @@ func TestFiguresHaveOnePlaceEach(t *testing.T) {
 	if len(metrics) > 28 || metrics[0].name != "connections" || metrics[20].name != "held" || metrics[20].unit != api.FigureUnitPerSecond {
 		t.Error("the places of figures are in files: new ones go to the end")
 	}
+}
+
+func TestChartFillsARestButNotAPause(t *testing.T) {
+	for name, c := range map[string]struct {
+		wait     time.Duration
+		wantGaps int
+	}{
+		"a request during the rest": {40 * time.Second, 0},
+		"the end of the rest":       {time.Minute, 0},
+		"a pause":                   {2 * time.Minute, 11},
+	} {
+		testkit.RunBubble(t, name, func(t *testing.T) {
+			w := newNode(t, "n", "", nil)
+			w.m.o.Dir = t.TempDir()
+			time.Sleep(periodic.Until(periodic.RestPeriod))
+			k, began := &historyWriter{m: w.m}, time.Now()
+			k.step(t.Context(), false)
+			defer w.m.history.Load().Close()
+			k.planStep()
+			time.Sleep(c.wait)
+			k.step(t.Context(), true)
+			q := historyQuestion{From: began.Truncate(history.Step), Step: 10, Len: int(c.wait/history.Step) + 1, Figures: []string{"connections"}}
+			answer, err := w.m.ownHistory(t.Context(), q)
+			testkit.Must(t, err)
+			gaps := 0
+			for _, v := range answer.Series[0].Values {
+				if v.IsNull() {
+					gaps++
+				}
+			}
+			if gaps != c.wantGaps {
+				t.Errorf("got %d gaps, want %d", gaps, c.wantGaps)
+			}
+		})
+	}
+}
+
+func TestRequestRunsPostponedWork(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var scheduler periodic.Scheduler
+		scheduler.Settle()
+		time.Sleep(periodic.Linger)
+		scheduler.Settle()
+		time.Sleep(periodic.Until(periodic.RestPeriod))
+		var p postponable
+		var runs atomic.Int64
+		go p.await(t.Context(), &scheduler, 10*time.Second, func(context.Context, bool) { runs.Add(1) })
+		for _, step := range []struct {
+			wait          time.Duration
+			before, after int64
+		}{{5 * time.Second, 0, 0}, {20 * time.Second, 0, 1}, {time.Second, 1, 1}, {time.Minute, 1, 1}} {
+			synctest.Sleep(step.wait)
+			before := runs.Load()
+			if p.catchUp(t.Context()); before != step.before || runs.Load() != step.after {
+				t.Errorf("got %d and then %d runs, want %+v", before, runs.Load(), step)
+			}
+		}
+	})
 }

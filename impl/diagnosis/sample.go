@@ -135,16 +135,26 @@ func (m *Monitor) watch(q admin.Queries) {
 func (m *Monitor) runSampler(ctx context.Context) {
 	starting := make(chan struct{})
 	m.starting.Store(&starting)
-	for next := time.Now().Add(time.Second - sampleInterval); ; {
-		next = next.Add(sampleInterval)
-		if !periodic.Sleep(ctx, time.Until(next)) || m.sampleClients(ctx, periodic.Sleep) != nil {
-			return
+	next := time.Now().Add(time.Second)
+	sample := func(ctx context.Context, late bool) {
+		pause := periodic.Sleep
+		if late { // the node is quiet, and a request may be waiting
+			next, pause = time.Now(), func(ctx context.Context, _ time.Duration) bool { return ctx.Err() == nil }
 		}
+		next = next.Add(sampleInterval)
+		if m.sampleClients(ctx, pause) == nil && m.HasAlerts() {
+			m.o.Engine.Scheduler().Wake()
+		}
+	}
+	for m.sampling.await(ctx, m.o.Engine.Scheduler(), time.Until(next), sample) {
 		if m.starting.Swap(nil) != nil {
 			close(starting)
 		}
 	}
 }
+
+// HasAlerts reports whether the last samples have shown a problem.
+func (m *Monitor) HasAlerts() bool { return len(m.latest.Load().alerts) > 0 }
 
 // awaitFirstRound waits briefly for the first samples, so that a node that has just started does not report empty queues.
 func (m *Monitor) awaitFirstRound(ctx context.Context) {

@@ -70,15 +70,16 @@ func (m *Monitor) GuardDrain(ctx context.Context, start func() error) error {
 func (m *Monitor) watchServing(ctx context.Context) {
 	alarms := m.o.Engine.Alarms()
 	isRefusal := func(a engine.Alarm) bool { return a.ID == alarm.NotServing.ID() } // a brief refusal has no alarm
-	for periodic.Sleep(ctx, periodic.Until(servingInterval)) {
+	m.o.Engine.Scheduler().Run(ctx, servingInterval, func() periodic.Pace {
 		state, idle := m.o.Status().State, ""
 		if state == gate.Draining || state == gate.Closed && slices.ContainsFunc(alarms.List(), isRefusal) {
 			idle = m.describeIdlePeers(ctx)
 		}
 		if idle == "" || ctx.Err() != nil {
 			alarms.Clear(alarm.NoServingNode.ID())
-			continue
+			return periodic.Relaxed
 		}
 		alarms.Update(alarm.NoServingNode.New(fmt.Sprintf(`%s is %s, %s. To resume a drained node, run "lacewing ctl cluster drain --stop" on it.`, m.o.Node, state, idle)))
-	}
+		return periodic.Steady
+	})
 }

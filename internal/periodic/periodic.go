@@ -1,5 +1,6 @@
-// Package periodic lets the background jobs of a process share their wakeups. On an idle node, waking the Go scheduler
-// costs far more than a job does, and each time.Ticker wakes it at a moment of its own.
+// Package periodic times the background jobs of a node. On an idle node, waking the Go scheduler costs far more than a job does,
+// and each time.Ticker wakes it at a moment of its own. All periods therefore count from one origin, and a [Scheduler] suspends the
+// jobs that a quiet node does not need.
 package periodic
 
 import (
@@ -16,11 +17,16 @@ var origin = func() time.Time {
 
 // Until returns the time until the next multiple of period since the origin. It is above 0 and at most period.
 func Until(period time.Duration) time.Duration {
-	elapsed := time.Since(origin) % period
+	now := time.Now()
+	return nextMultiple(now, period).Sub(now)
+}
+
+func nextMultiple(now time.Time, period time.Duration) time.Time {
+	elapsed := now.Sub(origin) % period
 	if elapsed < 0 { // a simulated clock can be before the origin
 		elapsed += period
 	}
-	return period - elapsed
+	return now.Add(period - elapsed)
 }
 
 // Next returns a channel that receives the time at the next multiple of period. Call it in each round of a loop, in place

@@ -158,3 +158,8 @@ func (c *Clock) Past(unixNano, now int64) int64 {
 	}
 	return now
 }
+
+// HasStepped reports whether Observe would find a step of the wall clock, given the same correction as at its last call.
+func (c *Clock) HasStepped(now time.Time) bool {
+	return time.Duration(now.UnixNano()+c.correction.Load()-c.At(now)-c.skew.Load()).Abs() >= tolerance
+}

@@ -117,6 +117,7 @@ func (p *plugin) Configure(ctx context.Context, cfg *config.Config) error {
 		return err
 	}
 	p.source.Store(s)
+	p.env.Engine.Scheduler().Notify()
 	p.env.Engine.SetPredecessor(&engine.Predecessor{Take: s.take, Strict: cfg.String("adopt.on_error") == "refuse", Link: bridgeOutbox(cfg, address)})
 	return nil
 }
@@ -126,6 +127,9 @@ func (p *plugin) Stop(context.Context) error {
 	p.source.Store(nil)
 	return nil
 }
+
+// IsIdle reports whether there is no old broker.
+func (p *plugin) IsIdle() bool { return p.source.Load() == nil }
 
 // Health implements plugins.Health. It does not probe the old broker, but reports the result of the latest adoption.
 func (p *plugin) Health() (all []plugins.Outage) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -34,7 +35,6 @@ const (
 
 const (
 	reconcileInterval = 100 * time.Millisecond
-	idleInterval      = time.Second // while no bridge exists
 )
 
 // Descriptor describes the plugin. The EMQ API documents do not list it, because EMQ X 3.0 has bridges built in.
@@ -131,26 +131,27 @@ func (p *plugin) bridge(name string) *bridge {
 		p.list.Store(new(slices.SortedFunc(maps.Values(p.bridges), func(a, b *bridge) int {
 			return strings.Compare(a.name, b.name)
 		})))
+		p.env.Engine.Scheduler().Notify()
 	}
 	return p.bridges[name]
 }
 
 func (p *plugin) run(ctx context.Context) {
-	for ctx.Err() == nil {
-		changed, wait := p.env.Store.Watch(raftstore.Config), reconcileInterval
+	for scheduler := p.env.Engine.Scheduler(); ctx.Err() == nil; {
+		stored, changed := p.env.Store.Watch(raftstore.Config), scheduler.Changed()
 		p.mu.Lock()
 		p.reconcile(ctx)
-		if len(p.bridges) == 0 {
-			wait = idleInterval
-		}
 		p.mu.Unlock()
 		select {
 		case <-ctx.Done():
-		case <-changed:
-		case <-time.After(wait):
+		case <-stored:
+		case <-scheduler.NextAt(periodic.SteadyIf(!p.IsIdle(), periodic.Unused), reconcileInterval, changed):
 		}
 	}
 }
+
+// IsIdle reports whether there is no bridge.
+func (p *plugin) IsIdle() bool { return len(*p.list.Load()) == 0 }
 
 // reconcile reconciles every bridge, including those that are configured only on other nodes. The caller holds mu.
 func (p *plugin) reconcile(ctx context.Context) {

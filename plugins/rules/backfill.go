@@ -115,8 +115,8 @@ func (r Rule) digest() []byte {
 
 // runBackfills runs the backfills of this node's streams in turn.
 func (e *Engine) runBackfills(ctx context.Context) {
-	for ctx.Err() == nil {
-		busy := false
+	for scheduler := e.env.Engine.Scheduler(); ctx.Err() == nil; {
+		changed, busy := scheduler.Changed(), false
 		for _, stream := range e.env.Engine.Streams().Local() {
 			for key, bookmark := range stream.Bookmarks {
 				if name, ours := strings.CutPrefix(key, BackfillPrefix); ours && ParseBackfill(bookmark).State == BackfillRunning {
@@ -125,9 +125,10 @@ func (e *Engine) runBackfills(ctx context.Context) {
 			}
 		}
 		if !busy {
+			hasStreams := len(e.env.Engine.Streams().Definitions())+len(e.env.Engine.Streams().Local()) > 0
 			select {
 			case <-ctx.Done():
-			case <-periodic.Next(time.Second):
+			case <-scheduler.NextAt(periodic.SteadyIf(hasStreams, periodic.Unused), time.Second, changed):
 			}
 		}
 	}

@@ -161,15 +161,18 @@ func (in *input) restore(r *rule, stored *engine.Message) error {
 
 // serveQueues runs the rules on their queued inputs, and maintains the alarms of their dead letters.
 func (e *Engine) serveQueues(ctx context.Context) {
+	scheduler := e.env.Engine.Scheduler()
+	next := scheduler.Next(time.Second)
 	for busy := false; ctx.Err() == nil; {
 		if !busy {
 			select {
 			case <-ctx.Done():
 				return
 			case <-e.deferred.wake:
-			case <-periodic.Next(time.Second):
+			case <-next:
 			}
 		}
+		changed := scheduler.Changed() // the engine reports each new outbox
 		e.mu.Lock()
 		for _, o := range e.env.Engine.Outboxes() { // restored, adopted, or left by a rule that is gone
 			if name, ours := strings.CutPrefix(o.Name(), plugins.QueueName(plugins.KindRule, "")); ours {
@@ -184,6 +187,7 @@ func (e *Engine) serveQueues(ctx context.Context) {
 			busy = q.Info().Len > 0 && e.rerun(ctx, name, q) || busy
 			e.deferred.resetIfEmpty(q)
 		}
+		next = scheduler.NextAt(periodic.SteadyIf(len(queues) > 0, periodic.Unused), time.Second, changed)
 	}
 }
 

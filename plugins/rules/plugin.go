@@ -179,15 +179,15 @@ func (e *Engine) Refresh() {
 func (e *Engine) run(ctx context.Context) {
 	for {
 		e.mu.Lock()
-		changed := e.watch
+		changed, hasRates := e.watch, len(e.current.Load().rules)+len(e.trials) > 0
 		e.mu.Unlock()
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
 			e.Refresh()
-		case now := <-periodic.Next(time.Second):
-			e.maintain(now)
+		case <-e.env.Engine.Scheduler().NextAt(periodic.SteadyIf(hasRates, periodic.Relaxed), time.Second, nil):
+			e.maintain(time.Now())
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // compareInterval is how often the leader compares the nodes' access settings.
@@ -93,15 +94,8 @@ func listOrNone(names []string) string {
 // compareNodes raises the alarms in differences. Only the leader does, so that the cluster has each of them once. A
 // difference must be found twice in a row, because a change reaches the nodes at slightly different times.
 func (s *Service) compareNodes(ctx context.Context) {
-	tick := time.NewTicker(compareInterval)
-	defer tick.Stop()
 	previous := make([]string, len(differences))
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	s.cluster.Engine.Scheduler().Run(ctx, compareInterval, func() periodic.Pace {
 		var states []admin.Of[nodeState]
 		if s.cluster.Store.Leads() && len(s.cluster.Peers()) > 0 {
 			states, _ = readComparableStates(ctx, s.cluster) // it fails only when the node stops
@@ -115,7 +109,8 @@ func (s *Service) compareNodes(ctx context.Context) {
 			}
 			previous[i] = found
 		}
-	}
+		return periodic.Relaxed
+	})
 }
 
 // readComparableStates omits the new nodes that wait for settings. They admit no client, and their own alert says what they lack.

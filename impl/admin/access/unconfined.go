@@ -16,7 +16,7 @@ import (
 func (s *Service) watchUnconfinedUsers(ctx context.Context) {
 	var found, previous string
 	var credentials, lists <-chan struct{} // closed when found is out of date
-	for pause := compareInterval; periodic.Sleep(ctx, pause); {
+	s.cluster.Engine.Scheduler().Run(ctx, compareInterval, func() periodic.Pace {
 		began := time.Now()
 		if !s.confinesOnlyByLists() {
 			found, credentials = "", nil
@@ -32,8 +32,12 @@ func (s *Service) watchUnconfinedUsers(ctx context.Context) {
 				"Lists confine some users, but the user %.100q has no allow rule and may use every topic. "+
 					"To deny what no rule allows, run: lacewing ctl config set %s deny", found, config.NoMatchKey)))
 		}
-		previous, pause = found, max(compareInterval, 100*time.Since(began)) // millions of users must not keep a CPU busy
-	}
+		previous = found
+		if pause := 100 * time.Since(began); pause > compareInterval { // millions of users must not keep a CPU busy
+			periodic.Sleep(ctx, pause)
+		}
+		return periodic.SteadyIf(found != "", periodic.Relaxed)
+	})
 }
 
 func isClosed(c <-chan struct{}) bool {

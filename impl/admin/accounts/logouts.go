@@ -86,17 +86,18 @@ func (s *Service) EndToken(ctx context.Context, t Token) error {
 // RunLogouts stores the logouts that could not be stored at once, and on the leader deletes those that have expired. It
 // returns when ctx ends.
 func (s *Service) RunLogouts(ctx context.Context) {
-	retry, sweep := time.NewTicker(logoutRetry), time.NewTicker(logoutSweep)
-	defer retry.Stop()
-	defer sweep.Stop()
+	scheduler := s.cluster.Engine.Scheduler()
+	retry, sweep := scheduler.Next(logoutRetry), scheduler.Next(logoutSweep)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-retry.C:
+		case <-retry:
+			retry = scheduler.Next(logoutRetry) // a node without a leader does not rest
 			s.saveLogouts(ctx)
 			_ = s.tokens.writeUnsaved() // it is tried again, and the node that got the request has reported its own result
-		case <-sweep.C:
+		case <-sweep:
+			sweep = scheduler.Next(logoutSweep)
 			if !s.cluster.Store.Leads() {
 				continue
 			}

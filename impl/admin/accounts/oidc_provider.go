@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 	"github.com/lacewing-mqtt/lacewing/internal/oidcdiscovery"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 const (
@@ -145,10 +146,10 @@ func (o *OIDC) providerFailed(step string, err error) error {
 // Run checks the provider periodically, so that an alarm tells of a failure before a user meets it. It returns when ctx
 // ends.
 func (o *OIDC) Run(ctx context.Context) {
-	tick := time.NewTicker(providerProbe)
-	defer tick.Stop()
-	for {
+	for scheduler := o.s.cluster.Engine.Scheduler(); ; {
+		changed, pace := scheduler.Changed(), periodic.Steady
 		if _, err := o.provider(ctx); errors.Is(err, ErrOIDCOff) {
+			pace = periodic.Unused
 			o.discovering <- struct{}{}
 			o.last = nil
 			o.alarms.Clear(alarm.OIDCProvider.ID())
@@ -157,7 +158,7 @@ func (o *OIDC) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-scheduler.NextAt(pace, providerProbe, changed):
 		}
 	}
 }

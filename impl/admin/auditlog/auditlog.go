@@ -15,7 +15,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
-	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -197,9 +196,8 @@ func (l *Log) unreplicated() []Entry {
 // leader deletes expired entries. It returns when ctx ends. The file is not written after that, because a request can outlast
 // the node's lock on its data directory. Such a request is replicated without a result after the restart.
 func (l *Log) Run(ctx context.Context) {
-	window := time.NewTicker(repeatWindow)
-	defer window.Stop()
-	for {
+	scheduler := l.cluster.Engine.Scheduler()
+	for window := scheduler.Next(repeatWindow); ; {
 		select {
 		case <-ctx.Done():
 			l.summarize()
@@ -208,14 +206,15 @@ func (l *Log) Run(ctx context.Context) {
 			l.file.sync(l.unreplicated) // the next start replicates them
 			l.file = auditFile{}
 			return
-		case <-window.C:
+		case <-window:
+			window = scheduler.Next(repeatWindow)
 			l.summarize()
 			if l.cluster.Store.Leads() {
 				if err := l.cluster.Store.ExpireAudit(ctx, l.cluster.Now().Add(-l.cluster.Config().Duration("audit.max_age"))); err != nil && ctx.Err() == nil {
 					l.cluster.Log.Warn("cannot delete expired audit entries", "err", err)
 				}
 			}
-		case <-periodic.Next(time.Second):
+		case <-scheduler.Next(time.Second):
 		case <-l.wake:
 		}
 		_ = l.commit(ctx) // the entries stay pending, which raises the alarm

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // digests identifies the rules and sinks in a node's configuration; see rules.Engine.FileDigests.
@@ -20,15 +21,8 @@ const filesInterval = 10 * time.Second
 // Run raises an alarm while this node's configuration has other rules or sinks than that of another node. It returns
 // when ctx is done.
 func (s *Rules) Run(ctx context.Context) {
-	tick := time.NewTicker(filesInterval)
-	defer tick.Stop()
 	shown := ""
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	s.cluster.Engine.Scheduler().Run(ctx, filesInterval, func() periodic.Pace {
 		difference := s.compareFiles(ctx)
 		if difference != shown {
 			s.cluster.Engine.Alarms().Clear(alarm.RuleFilesDiffer.ID())
@@ -38,7 +32,8 @@ func (s *Rules) Run(ctx context.Context) {
 			s.cluster.Engine.Alarms().Raise(alarm.RuleFilesDiffer.New(
 				difference + "; a message's rows depend on the node that accepts it until the files are equal and reloaded"))
 		}
-	}
+		return periodic.Relaxed
+	})
 }
 
 // compareFiles describes a difference between this node and another, or returns "". A node without rules and sinks in

@@ -94,7 +94,7 @@ func (s *Service) Reconfigured() {
 // Run follows the metadata and the configuration, and maintains the alarms. It returns when ctx is done.
 func (s *Service) Run(ctx context.Context) {
 	var suspects map[string]bool
-	inspect := periodic.Next(inspectInterval)
+	inspect := s.cluster.Engine.Scheduler().Next(inspectInterval)
 	for {
 		changed := s.cluster.Store.Watch(raftstore.Streams)
 		var retry <-chan time.Time
@@ -110,7 +110,8 @@ func (s *Service) Run(ctx context.Context) {
 			case <-s.wake:
 			case <-retry:
 			case <-inspect:
-				suspects, inspect, waiting = s.inspect(ctx, suspects), periodic.Next(inspectInterval), true
+				suspects, waiting = s.inspect(ctx, suspects), true
+				inspect = s.cluster.Engine.Scheduler().NextAt(periodic.SteadyIf(len(suspects) > 0, periodic.Relaxed), inspectInterval, nil)
 			}
 		}
 	}

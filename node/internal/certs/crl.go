@@ -57,6 +57,8 @@ func (c *CRL) verify(state tls.ConnectionState) error {
 
 // CRLs are the CRL files of a node's listeners. The zero value is empty.
 type CRLs struct {
+	Changed func() // if set, it is called after a listener has got or lost a file
+
 	mu  sync.Mutex // serializes changes
 	all atomic.Pointer[[]*CRL]
 }
@@ -117,5 +119,8 @@ func (s *CRLs) open(key string, t config.TLS) (c *CRL, err error) {
 	}
 	slices.SortFunc(all, func(a, b *CRL) int { return strings.Compare(a.Key, b.Key) })
 	s.all.Store(&all)
+	if s.Changed != nil {
+		s.Changed()
+	}
 	return c, nil
 }

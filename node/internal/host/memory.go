@@ -7,6 +7,7 @@ import (
 	"math"
 	"runtime"
 	"runtime/metrics"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -70,13 +71,26 @@ func LiveMemory() uint64 {
 	return live
 }
 
+// runtimeMetrics has the buffers for the Go runtime's metrics, so that reading them makes no garbage.
+var runtimeMetrics = struct {
+	sync.Mutex
+	memory            []metrics.Sample
+	collections, goal []metrics.Sample
+}{
+	memory: []metrics.Sample{
+		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/unused:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"},
+	},
+	collections: []metrics.Sample{{Name: "/gc/cycles/total:gc-cycles"}},
+	goal:        []metrics.Sample{{Name: "/gc/heap/goal:bytes"}},
+}
+
 // readMemory returns the memory that the Go runtime uses, without and with what was allocated since the last collection.
 // Unlike the resident size, the first figure falls as soon as a queue has been delivered.
 func readMemory() (live, allocated uint64) {
-	s := []metrics.Sample{
-		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
-		{Name: "/memory/classes/heap/unused:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"},
-	}
+	runtimeMetrics.Lock()
+	defer runtimeMetrics.Unlock()
+	s := runtimeMetrics.memory
 	metrics.Read(s)
 	allocated = s[0].Value.Uint64() - s[1].Value.Uint64() - s[2].Value.Uint64() - s[3].Value.Uint64()
 	objects := s[4].Value.Uint64()
@@ -84,14 +98,30 @@ func readMemory() (live, allocated uint64) {
 }
 
 // countCollections returns the number of garbage collections that have finished.
-func countCollections() uint64 {
-	s := []metrics.Sample{{Name: "/gc/cycles/total:gc-cycles"}}
+func countCollections() uint64 { return readMetric(runtimeMetrics.collections) }
+
+// readHeapGoal returns the size of the heap by which the runtime finishes its next collection.
+func readHeapGoal() uint64 { return readMetric(runtimeMetrics.goal) }
+
+func readMetric(s []metrics.Sample) uint64 {
+	runtimeMetrics.Lock()
+	defer runtimeMetrics.Unlock()
 	metrics.Read(s)
 	return s[0].Value.Uint64()
 }
 
+// afterCollection returns a channel that is closed after the next garbage collection.
+func afterCollection() <-chan struct{} {
+	done := make(chan struct{})
+	runtime.AddCleanup(new(*byte), func(done chan struct{}) { close(done) }, done)
+	return done
+}
+
 // A MemoryGuard tells an engine to restrict its clients before the process runs out of memory.
 type MemoryGuard struct {
+	// MayRest lets the guard rest with its node. Set it before Run, and only if the node is all that the process runs.
+	MayRest bool
+
 	engine      *engine.Engine
 	limit       atomic.Uint64
 	readLimit   func() uint64
@@ -99,8 +129,13 @@ type MemoryGuard struct {
 	read        func() (live, allocated uint64)
 	collect     func()
 	collections func() uint64
+	heapGoal    func() uint64
+	collected   func() <-chan struct{}
 	paged       func() int64 // see engine.Backlog.Turnover
+	listFiles   func() []string
 
+	files       limitFiles
+	filesReadAt time.Time
 	limitReadAt time.Time
 	pressure    engine.MemoryPressure
 	recheck     time.Time // when to collect again under pressure
@@ -114,6 +149,7 @@ func NewMemoryGuard(e *engine.Engine, readLimit func() uint64) *MemoryGuard {
 	g := &MemoryGuard{
 		engine: e, readLimit: readLimit, resized: make(chan struct{}, 1),
 		read: readMemory, collect: runtime.GC, collections: countCollections, paged: e.Backlog().Turnover,
+		heapGoal: readHeapGoal, collected: afterCollection, listFiles: listLimitFiles,
 	}
 	g.limit.Store(readLimit())
 	return g
@@ -125,11 +161,20 @@ func (g *MemoryGuard) Limit() uint64 { return g.limit.Load() }
 // Resized returns a channel that receives a value after the limit has changed.
 func (g *MemoryGuard) Resized() <-chan struct{} { return g.resized }
 
-// updateLimit reads the limit again, because a container can be resized while it runs.
-func (g *MemoryGuard) updateLimit() {
-	if time.Since(g.limitReadAt) < maxInterval/2 {
+// followLimit reads the limit again if it may have changed, because a container can be resized while it runs. What the files do not
+// show, such as the memory that other programs leave, is read once a minute, and whenever the limit restricts clients.
+func (g *MemoryGuard) followLimit() {
+	if time.Since(g.filesReadAt) < maxInterval/2 {
 		return
 	}
+	g.filesReadAt = time.Now()
+	isOld := time.Since(g.limitReadAt) > periodic.RestPeriod-maxInterval
+	if g.files.hasChanged(g.listFiles) || isOld || g.pressure != engine.MemoryNormal {
+		g.updateLimit()
+	}
+}
+
+func (g *MemoryGuard) updateLimit() {
 	g.limitReadAt = time.Now()
 	if limit := g.readLimit(); limit > 0 && g.limit.Swap(limit) != limit { // 0 means that the files could not be read
 		select {
@@ -169,25 +214,47 @@ func (g *MemoryGuard) Run(ctx context.Context) {
 	if g.Limit() == 0 {
 		return
 	}
+	defer g.files.close()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var woken, collected <-chan struct{}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-			wait := min(g.limitPagingGarbage(), g.sample())
-			if wait == maxInterval {
-				wait = periodic.Until(wait)
-			}
+		case <-woken:
+		case <-collected:
+			collected = nil
+		}
+		if collected == nil && g.MayRest && g.engine.Scheduler().IsResting() {
+			collected = g.collected() // before the sample, so that no collection is missed
+		}
+		wait := min(g.limitPagingGarbage(), g.sample())
+		if woken = nil; collected != nil && g.canRest() {
+			woken = g.engine.Scheduler().Next(minInterval)
+			timer.Stop()
+		} else if wait == maxInterval {
+			timer.Reset(periodic.Until(wait))
+		} else {
 			timer.Reset(wait)
 		}
 	}
 }
 
+// canRest reports whether the guard may wait for the end of the node's rest, or for the next collection. Input that does not wake the node
+// can still use memory, so that collection has to come well before the memory is short.
+func (g *MemoryGuard) canRest() bool {
+	isPaging := time.Since(g.pagedAt) <= pagingPause
+	if !g.engine.Scheduler().IsResting() || isPaging || g.pressure != engine.MemoryNormal {
+		return false
+	}
+	return float64(g.Live())+float64(g.heapGoal()) < highShare*float64(g.Limit())
+}
+
 // sample updates the engine's memory pressure and returns the time until the next sample.
 func (g *MemoryGuard) sample() time.Duration {
-	g.updateLimit()
+	g.followLimit()
 	live, allocated := g.shares()
 	// Only a collection tells queued messages from garbage, and the runtime's next one may come too late. Under pressure
 	// little is allocated, so it may also be minutes until the runtime notices that memory was freed.
@@ -195,6 +262,10 @@ func (g *MemoryGuard) sample() time.Duration {
 		began := time.Now()
 		g.collect()
 		g.recheck = time.Now().Add(max(recheckInterval, 20*time.Since(began)))
+		live, allocated = g.shares()
+	}
+	if live > highShare && g.pressure == engine.MemoryNormal { // the limit may have been raised
+		g.updateLimit()
 		live, allocated = g.shares()
 	}
 	g.reportUse()

@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // Keys are the monitor's configuration keys that the core table does not have.
@@ -73,7 +74,7 @@ func (m *Monitor) Configure(cfg *config.Config) {
 }
 
 // Run samples each gauge at its interval until ctx ends.
-func (m *Monitor) Run(ctx context.Context) {
+func (m *Monitor) Run(ctx context.Context, scheduler *periodic.Scheduler) {
 	g := m.gauges
 	g.CPU() // starts the first measurement period
 	start := time.Now()
@@ -85,16 +86,21 @@ func (m *Monitor) Run(ctx context.Context) {
 		{intervalKey: "vm_mon.check_interval", read: g.Connections, evaluate: m.checkConnections, sampled: start},
 	}
 	m.mu.Unlock()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	for {
+		var due <-chan time.Time
+		var poll <-chan struct{}
+		if wait := m.sampleDue(); scheduler.IsResting() {
+			poll = scheduler.Next(time.Second)
+		} else {
+			due = time.After(wait)
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-m.reconfigured:
-		case <-timer.C:
+		case <-due:
+		case <-poll:
 		}
-		timer.Reset(m.sampleDue())
 	}
 }
 
@@ -106,7 +112,7 @@ func (m *Monitor) sampleDue() time.Duration {
 	next := now.Add(time.Hour)
 	for _, c := range m.checks {
 		interval := m.cfg.Duration(c.intervalKey)
-		if !c.sampled.Add(interval).After(now) {
+		if now.Sub(c.sampled) >= interval-interval/100 { // a poll must not miss a check by its jitter
 			if c.share, c.known = c.read(); c.known {
 				c.evaluate(m.cfg, c.share)
 			}

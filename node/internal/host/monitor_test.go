@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -38,7 +39,7 @@ func TestMonitor(t *testing.T) {
 		m := NewMonitor(e.Alarms(), Gauges{known(&processor), known(&memory), known(&process), known(&connections)}, cfg)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { defer close(done); m.Run(ctx) }()
+		go func() { defer close(done); m.Run(ctx, new(periodic.Scheduler)) }()
 		synctest.Wait() // it has begun
 		standing := func() (ids []string) {
 			for _, a := range e.Alarms().List() {

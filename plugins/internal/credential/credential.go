@@ -114,6 +114,9 @@ func (p *Plugin) Stop(context.Context) error {
 	return nil
 }
 
+// IsIdle reports whether Health has nothing more to report.
+func (p *Plugin) IsIdle() bool { return !p.pending.Load() }
+
 // Health implements plugins.Health.
 func (p *Plugin) Health() []plugins.Outage {
 	if !p.pending.Load() {

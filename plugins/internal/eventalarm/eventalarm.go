@@ -2,6 +2,7 @@
 package eventalarm
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -12,8 +13,10 @@ import (
 
 // Set holds the alarms of one plugin. It is safe for concurrent use, also by hooks.
 type Set struct {
-	alarms     *engine.Alarms
-	stop, done chan struct{}
+	alarms    *engine.Alarms
+	scheduler *periodic.Scheduler
+	stop      context.CancelFunc
+	done      chan struct{}
 
 	mu      sync.Mutex
 	expires map[string]time.Time // by alarm ID; nil after Close
@@ -21,17 +24,11 @@ type Set struct {
 
 // New returns an empty Set, which must be closed.
 func New(e *engine.Engine) *Set {
-	s := &Set{alarms: e.Alarms(), stop: make(chan struct{}), done: make(chan struct{}), expires: map[string]time.Time{}}
+	ctx, stop := context.WithCancel(context.Background())
+	s := &Set{alarms: e.Alarms(), scheduler: e.Scheduler(), stop: stop, done: make(chan struct{}), expires: map[string]time.Time{}}
 	go func() {
 		defer close(s.done)
-		for {
-			select {
-			case <-s.stop:
-				return
-			case now := <-periodic.Next(time.Second):
-				s.expire(now)
-			}
-		}
+		s.scheduler.Run(ctx, time.Second, func() periodic.Pace { return periodic.SteadyIf(s.expire(time.Now()), periodic.Unused) })
 	}()
 	return s
 }
@@ -40,7 +37,7 @@ func New(e *engine.Engine) *Set {
 func (s *Set) Raise(a engine.Alarm) {
 	d, _ := alarm.Lookup(a.ID)
 	s.mu.Lock()
-	open := s.expires != nil
+	open, isFirst := s.expires != nil, len(s.expires) == 0
 	if open {
 		s.expires[a.ID] = time.Now().Add(d.Lifetime)
 	}
@@ -48,9 +45,13 @@ func (s *Set) Raise(a engine.Alarm) {
 	if open {
 		s.alarms.Update(a) // it publishes a message, and so may call hooks
 	}
+	if open && isFirst {
+		s.scheduler.Notify()
+	}
 }
 
-func (s *Set) expire(now time.Time) {
+// expire clears the alarms whose lifetime has passed, and reports whether others remain.
+func (s *Set) expire(now time.Time) (remain bool) {
 	var over []string
 	s.mu.Lock()
 	for id, at := range s.expires {
@@ -59,10 +60,12 @@ func (s *Set) expire(now time.Time) {
 			delete(s.expires, id)
 		}
 	}
+	remain = len(s.expires) > 0
 	s.mu.Unlock()
 	for _, id := range over {
 		s.alarms.Clear(id)
 	}
+	return remain
 }
 
 // Close clears the alarms. Later calls of Raise and Close do nothing.
@@ -74,7 +77,7 @@ func (s *Set) Close() {
 	if raised == nil {
 		return
 	}
-	close(s.stop)
+	s.stop()
 	<-s.done
 	for id := range raised {
 		s.alarms.Clear(id)

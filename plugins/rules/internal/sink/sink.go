@@ -51,9 +51,10 @@ func Open(env plugins.Env) *Set {
 	s := &Set{env: env, sinks: map[string]*Sink{}}
 	s.reconcile()
 	s.unwatch = outbox.Go(func(ctx context.Context) {
-		for periodic.Sleep(ctx, periodic.Until(time.Second)) {
+		env.Engine.Scheduler().Run(ctx, time.Second, func() periodic.Pace {
 			s.reconcile()
-		}
+			return periodic.SteadyIf(!s.IsIdle(), periodic.Unused)
+		})
 	})
 	return s
 }
@@ -67,6 +68,7 @@ func (s *Set) Get(name string) *Sink {
 		k = &Sink{name: name, env: s.env, series: rand.Text()[:12], queue: outbox.Open(s.env, plugins.QueueName(plugins.KindSink, name))}
 		k.setLimits(limits{rows: undefinedRows, bytes: undefinedBytes, refuse: true})
 		s.sinks[name] = k
+		s.env.Engine.Scheduler().Notify()
 	}
 	return k
 }
@@ -165,6 +167,9 @@ func (s *Set) Close() {
 		k.queue.Close()
 	}
 }
+
+// IsIdle reports whether there is no sink, and no queue of a former one.
+func (s *Set) IsIdle() bool { return len(s.list()) == 0 }
 
 // Health implements plugins.Health.
 func (s *Set) Health() (all []plugins.Outage) {

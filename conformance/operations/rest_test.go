@@ -1,0 +1,71 @@
+package operations
+
+import (
+	"runtime/debug"
+	"runtime/metrics"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// countWakeups returns about how often a goroutine of the process has been scheduled. The runtime records every eighth time.
+func countWakeups() (n uint64) {
+	s := []metrics.Sample{{Name: "/sched/latencies:seconds"}}
+	metrics.Read(s)
+	for _, count := range s[0].Value.Float64Histogram().Counts {
+		n += 8 * count
+	}
+	return n
+}
+
+// startResting starts nodes that are each alone, and returns when they rest.
+func startResting(t *testing.T, size int) *clustertest.Cluster {
+	cl := clustertest.Simulated.New(t, size, "cluster.discovery=manual", "cluster.static.seeds=", "dashboard.default_user.password=a password of this test")
+	cl.Start(cl.Nodes...)
+	synctest.Sleep(3 * time.Minute)
+	for _, n := range cl.Nodes {
+		if e := n.Running().Engine(); !e.Scheduler().IsResting() {
+			t.Fatalf("%s does not rest; its alarms are %v", n.Name, e.Alarms().List())
+		}
+	}
+	return cl
+}
+
+// One loop that runs every second, with or without the scheduler, adds at least 600 wakeups. The memory guard is such a loop here, because a
+// simulated node shares its process.
+func TestWakeupsOfTenIdleMinutes(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		startResting(t, 1)
+		defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the collector has goroutines too
+		before := countWakeups()
+		synctest.Sleep(10 * time.Minute)
+		n := countWakeups() - before
+		t.Logf("%d wakeups", n)
+		if n > 3100 { // it is about 2,600
+			t.Errorf("got about %d wakeups", n)
+		}
+	})
+}
+
+func TestJoinEndsTheRestOfBothNodes(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := startResting(t, 2)
+		a, b, began := cl.Nodes[0], cl.Nodes[1], time.Now()
+		_, err := b.Ctl("cluster", "join", a.Settings["cluster.listen"], "--force")
+		testkit.Must(t, err)
+		cl.AwaitRegistry(a, b)
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("the join took %v", took)
+		}
+		synctest.Sleep(2 * time.Minute)
+		for _, n := range cl.Nodes {
+			if n.Running().Engine().Scheduler().IsResting() {
+				t.Errorf("%s rests in a cluster", n.Name)
+			}
+		}
+	})
+}

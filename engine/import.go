@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // Sessions and messages that were imported from another broker are marked with reserved zone and publisher names. The
@@ -23,6 +25,9 @@ const (
 	// fromImport and fromHandover are the Message.From of messages that ImportSession and a Handover have queued.
 	fromImport   = LinkPrefix + "import"
 	fromHandover = LinkPrefix + "handover"
+	// fromTakeover marks the messages of a long paced import. They enter a queue whatever its limits are, and are then ordinary messages,
+	// because only those can move to disk.
+	fromTakeover = LinkPrefix + "takeover"
 )
 
 func isImported(m *Message) bool { return m.From == fromImport || m.From == fromHandover }
@@ -36,7 +41,18 @@ type ImportedSession struct {
 	Subscriptions      []Subscription
 	Parts              map[string]Parts // of the subscriptions with wide filters, by their names
 	Queue              []*Message       // oldest first, each with the QoS and the RETAIN flag of its delivery
+	// IsPaced moves a long Queue to disk while it is being added, so that it need not fit into memory. The client must be unable to
+	// connect meanwhile. After an error, the session may have the beginning of Queue, and another call adds the rest.
+	IsPaced bool
 }
+
+const (
+	minPagedImport  = 64 << 10 // the size from which a paced queue may move to disk
+	importStepBytes = 1 << 20  // how much of a paced queue is added at a time
+	// importMemoryWait is how long a paced import waits for the end of memory pressure.
+	importMemoryWait = 15 * time.Second
+	importPause      = 5 * time.Millisecond
+)
 
 // Imported is the result of [Engine.ImportSession].
 type Imported struct {
@@ -49,7 +65,7 @@ type Imported struct {
 // ImportSession creates an offline session, or adds to an imported session whose client has not connected yet. Messages
 // that an earlier call has queued are not queued again. Access rules and queue limits do not apply, and no retained
 // messages are delivered. Invalid input changes nothing, and neither does a session with queued messages under memory
-// pressure, which fails with [ErrQuota]. Call [Engine.Sync] to wait until the session is persisted.
+// pressure, which fails with [ErrNoMemory]. Call [Engine.Sync] to wait until the session is persisted.
 func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imported, err error) {
 	defer func() {
 		if err != nil {
@@ -62,8 +78,8 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 	if t := cmp.Or(e.tenants.resembled(x.ClientID), e.tenants.resembled(x.Username)); t != nil {
 		return done, fmt.Errorf("%w: the prefix %q belongs to a tenant", packet.ClientIdentifierNotValid, t.prefix)
 	}
-	if len(x.Queue) > 0 && e.memoryPressure() != MemoryNormal {
-		return done, e.rejectAt(limitMemory)
+	if err := e.awaitImportMemory(ctx, &x); err != nil {
+		return done, err
 	}
 	s, err := e.importedSession(ctx, &x)
 	if s == nil || !s.isImportedOnly() {
@@ -82,15 +98,21 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 		}
 	}
 	e.indexSubs(s)
-	identified := slices.DeleteFunc(s.subs.all(), func(u *sub) bool { return u.ID == 0 })
-	s.edit(b, func(q sessionEdit) {
-		if done.InUse = q.hasEnded() || !s.isImportedOnly(); !done.InUse { // the client may have connected in the meantime
-			s.importQueue(q, x.Queue, identified)
-			done.Queued = len(x.Queue)
+	done.InUse, err = e.importQueue(ctx, b, s, &x)
+	if err == nil && !done.InUse {
+		done.Queued = len(x.Queue)
+	}
+	return done, err
+}
+
+// awaitImportMemory returns an error if the queue of x cannot grow for lack of memory.
+func (e *Engine) awaitImportMemory(ctx context.Context, x *ImportedSession) error {
+	for began := time.Now(); len(x.Queue) > 0 && e.memoryPressure() != MemoryNormal; {
+		if !x.IsPaced || time.Since(began) > importMemoryWait || !periodic.Sleep(ctx, importPause) {
+			return e.rejectAt(limitMemory)
 		}
-	})
-	b.fireHooks()
-	return done, nil
+	}
+	return nil
 }
 
 func (x *ImportedSession) validate() error {
@@ -194,32 +216,93 @@ func contentOf(m *Message) content {
 	return content(h.Sum(nil))
 }
 
-// importQueue queues the messages that an earlier import has not queued already. identified has the subscriptions that have an identifier.
-func (s *Session) importQueue(q sessionEdit, queue []*Message, identified []*sub) {
-	queued, before := map[content]int{}, q.status().queued
-	for p := range q.queued {
-		if p.Msg.From == fromImport {
-			queued[contentOf(&p.Msg.Message)]++
-		}
+// importQueue queues the messages of x that an earlier import has not queued already. inUse reports that the client has connected.
+func (e *Engine) importQueue(ctx context.Context, b *Batch, s *Session, x *ImportedSession) (inUse bool, err error) {
+	rest, err := s.withoutImported(ctx, x.Queue)
+	if err != nil {
+		return false, err
 	}
-	for _, m := range queue {
-		if len(queued) > 0 {
-			if c := contentOf(m); queued[c] > 0 {
-				queued[c]--
-				continue
+	identified := slices.DeleteFunc(s.subs.all(), func(u *sub) bool { return u.ID == 0 })
+	from := e.labelOf(x)
+	for {
+		round := e.pager.rounds.Load()
+		b.reply.awaitsRound = false
+		s.edit(b, func(q sessionEdit) {
+			if inUse = q.hasEnded() || !s.isImportedOnly(); inUse || len(rest) == 0 {
+				return
 			}
-		}
-		var ids []uint32 // [MQTT-3.3.4-3] [MQTT-3.3.4-4]
-		for _, u := range identified {
-			if topic.Match(bareFilter(u.Filter), m.Topic) {
-				ids = append(ids, u.ID)
+			for size := 0; len(rest) > 0 && (size < importStepBytes || !x.IsPaced); rest = rest[1:] {
+				s.queueImported(q, rest[0], from, identifiersFor(identified, rest[0].Topic))
+				size += message.Size(rest[0])
 			}
+			if len(rest) == 0 && from == fromImport {
+				q.renumber()
+			}
+		})
+		b.fireHooks()
+		if inUse || !x.IsPaced {
+			return inUse, nil
 		}
-		s.queueImported(q, m, fromImport, ids)
+		isPagerBehind := b.reply.awaitsRound
+		b.Flush()
+		b.begin()
+		for isPagerBehind && e.pager.rounds.Load() == round && periodic.Sleep(ctx, importPause) {
+		}
+		if len(rest) == 0 {
+			return false, nil
+		}
+		if err := cmp.Or(e.Sync(ctx), ctx.Err(), e.awaitImportMemory(ctx, x)); err != nil {
+			return false, err
+		}
 	}
-	if q.status().queued > before {
-		q.renumber()
+}
+
+// labelOf returns the Message.From for the queue of x. A Handover has to find its copies in memory.
+func (e *Engine) labelOf(x *ImportedSession) string {
+	size := 0
+	for _, m := range x.Queue {
+		size += message.Size(m)
 	}
+	if x.IsPaced && size >= minPagedImport && !e.HasPredecessor() {
+		return fromTakeover
+	}
+	return fromImport
+}
+
+// withoutImported returns the messages that no earlier import has added to the queue of s, which may be on disk.
+func (s *Session) withoutImported(ctx context.Context, queue []*Message) ([]*Message, error) {
+	defer s.e.pager.pin()()
+	var q queueCopy
+	s.subMu.Lock()
+	s.view(func(v sessionView) { q = v.copyQueued(0, math.MaxInt) })
+	q.allowed = s.pageScreen()
+	s.subMu.Unlock()
+	defer unrefAll(q.slots)
+	queued := map[content]int{}
+	err := q.each(ctx, s.e, func(sl *slot, _ bool) bool {
+		if sl.Msg.From == fromImport || sl.Msg.From == fromTakeover {
+			queued[contentOf(&sl.Msg.Message)]++
+		}
+		return true
+	})
+	if err != nil || len(queued) == 0 {
+		return queue, err
+	}
+	return slices.DeleteFunc(slices.Clone(queue), func(m *Message) bool {
+		c := contentOf(m)
+		queued[c]--
+		return queued[c] >= 0
+	}), nil
+}
+
+// identifiersFor returns the identifiers of the subscriptions that match a topic [MQTT-3.3.4-3] [MQTT-3.3.4-4].
+func identifiersFor(identified []*sub, name string) (ids []uint32) {
+	for _, u := range identified {
+		if topic.Match(bareFilter(u.Filter), name) {
+			ids = append(ids, u.ID)
+		}
+	}
+	return ids
 }
 
 // queueImported queues a message from another broker, with the given subscription identifiers.

@@ -142,3 +142,36 @@ func TestImportPrecedesAQueueOnDisk(t *testing.T) {
 		})
 	}
 }
+
+// A takeover that is repeated after a crash finds the messages that have moved to disk.
+func TestPacedImportPagesItsQueueAndRepeatsNothing(t *testing.T) {
+	inSpillScene(t, 1, "other", func(t *testing.T, c *spillScene) {
+		limited := engine.DefaultZone()
+		limited.MaxQueueLen = 10 // it does not apply to an import
+		x := engine.ImportedSession{ClientID: "device", IsPaced: true, Subscriptions: []engine.Subscription{{Filter: "t", QoS: 1}}}
+		for _, last := range []int{spillMessages / 2, spillMessages} {
+			for n := len(x.Queue) + 1; n <= last; n++ {
+				x.Queue = append(x.Queue, &engine.Message{Topic: "t", QoS: 1, Payload: spillPayload(n)})
+			}
+			testkit.Must(t, c.nodes[0].e.SetZone(engine.DefaultZoneName, limited))
+			e, done, most := c.nodes[0].e, make(chan error, 1), int64(0)
+			go func() {
+				_, err := e.ImportSession(t.Context(), x)
+				done <- err
+			}()
+			c.until("the import", func() bool {
+				c.step()
+				_, queued, _ := e.Waiting("device", 0, 0) // the session may not exist yet
+				most = max(most, (int64(queued)-e.Backlog().Stats().PagedOut)*spillSize)
+				return len(done) > 0
+			})
+			testkit.Must(t, <-done)
+			if most > 32<<20 {
+				t.Errorf("the queue took %d bytes of memory", most)
+			}
+		}
+		if got := c.drain(c.moveDevice()); !slices.Equal(got, numbersUpTo(spillMessages)) {
+			t.Errorf("got %v, want each message once and in order", got)
+		}
+	})
+}

@@ -242,7 +242,7 @@ func (s *Session) queueOrDrop(b *Batch, k *fanout, sl *slot, z *Zone, heldBack b
 		s.heldBack().Push(0, *sl)
 		return queued
 	}
-	ignoresLimit := offered && k.offer.need == needNothing
+	ignoresLimit := offered && k.offer.need == needNothing || sl.Msg.From == fromTakeover
 	if !ignoresLimit && !s.makeSpace(b, &s.queue, z.priority(&sl.Msg.Message), sl, z) {
 		return dropped
 	}
@@ -257,7 +257,7 @@ func (s *Session) queueOrDrop(b *Batch, k *fanout, sl *slot, z *Zone, heldBack b
 // lacksMemoryFor reports whether the queue has reached its share of memory, and the delivery sl of m is not exempt. s.mu is held.
 func (s *Session) lacksMemoryFor(m *Message, sl *slot) bool {
 	isControl := sl.Group != nil && groupOf(sl).control != ""
-	return s.queueClosed(sl.QoS > 0) && !isImported(m) && !isControl
+	return s.queueClosed(sl.QoS > 0) && !isImported(m) && m.From != fromTakeover && !isControl
 }
 
 // begin writes sl to the output of c and, for QoS 1 and 2, adds it to the window. It takes its own reference to the

@@ -194,6 +194,9 @@ func (c *Conn) lacksRoomForSession() bool {
 // rejectAt counts a message that the program cannot add at the limit l, and returns the error for it.
 func (e *Engine) rejectAt(l limit) error {
 	e.countRejection(l, "")
+	if l == limitMemory {
+		return ErrNoMemory
+	}
 	return fmt.Errorf("%w: %s", ErrQuota, l)
 }
 

@@ -336,7 +336,7 @@ func (e enforcer) FileRules() *acl.Rules {
 
 func (e enforcer) PasswordFile() access.PasswordFile {
 	if m := e.n.LoadedConfig().Mosquitto(); m != nil {
-		return access.PasswordFile{Path: m.PasswordFile, Users: e.n.startupData().FileUsers}
+		return access.PasswordFile{Path: m.PasswordFile, Users: e.n.fileUsers()}
 	}
 	return access.PasswordFile{}
 }

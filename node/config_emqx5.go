@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
@@ -262,6 +263,9 @@ func (n *Node) importDatabase(ctx context.Context) error {
 	if errors.Is(err, n.startupData().Unreadable) && err != nil {
 		return fmt.Errorf(`%w; run "emqx ctl data export" with EMQX, and import that file with "lacewing migrate run FILE", `+
 			"or start without its users and rules by setting LACEWING_COMPAT__ACCEPT_LOSSES=database", err)
+	} else if errors.Is(err, engine.ErrNoMemory) {
+		return fmt.Errorf("%w (%s): the retained messages and the sessions must fit into it; raise node.memory_limit or the container's limit, "+
+			"and restart the node, which continues the import", err, describeMemory(n.memory.Limit()))
 	} else if err != nil && n.LoadedConfig().Mosquitto() != nil {
 		return fmt.Errorf("%w; to start without what cannot be stored, set LACEWING_COMPAT__ACCEPT_LOSSES=database", err)
 	} else if err != nil {
@@ -279,6 +283,9 @@ func (n *Node) importDatabase(ctx context.Context) error {
 	}
 	if err = atomicfile.WriteFile(n.data.file(importedEMQX5File), nil, 0o600); err == nil && n.LoadedConfig().Mosquitto() != nil {
 		clear(n.startupData().Own) // the loaded configuration would keep all messages in memory
+		if release := n.startupData().Release; release != nil {
+			release()
+		}
 	}
 	return err
 }

@@ -17,7 +17,7 @@ import (
 
 // findFileUser returns a user of the password file. Those users exist only in the loaded configuration.
 func (n *Node) findFileUser(name string) (raftstore.Credential, bool) {
-	c, exists := n.startupData().FileUsers[name]
+	c, exists := n.fileUsers()[name]
 	return c, exists
 }
 
@@ -35,6 +35,13 @@ func (n *Node) citeMosquitto(file string) acl.Citation {
 	}
 }
 
+// fileUsers returns the users of the password file. The caller must not change the map.
+func (n *Node) fileUsers() map[string]raftstore.Credential {
+	n.conf.fileUsersMu.RLock()
+	defer n.conf.fileUsersMu.RUnlock()
+	return n.startupData().FileUsers
+}
+
 // applyPasswordFile disconnects the clients that the reloaded password file does not admit. previous is the configuration before the reload.
 func (n *Node) applyPasswordFile(ctx context.Context, previous *config.Config) error {
 	m := n.LoadedConfig().Mosquitto()
@@ -46,6 +53,7 @@ func (n *Node) applyPasswordFile(ctx context.Context, previous *config.Config) e
 	}
 	n.noteRemovedUsers(previous)
 	signal(n.acl.reloaded)
+	n.releaseFileUsers(previous)
 	return n.engine.RecheckLogins(context.WithoutCancel(ctx))
 }
 
@@ -56,6 +64,15 @@ func (n *Node) noteRemovedUsers(previous *config.Config) {
 		if _, exists := n.findFileUser(name); !exists {
 			n.conf.removedUsers.Store(name, nil)
 		}
+	}
+}
+
+// releaseFileUsers frees the users of a configuration that a reload has replaced. Many components keep the one that they started with.
+func (n *Node) releaseFileUsers(previous *config.Config) {
+	n.conf.fileUsersMu.Lock()
+	defer n.conf.fileUsersMu.Unlock()
+	if before, ok := previous.Translation().Data.(*imports.StartupData); ok && before != n.startupData() {
+		before.FileUsers = nil
 	}
 }
 

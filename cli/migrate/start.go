@@ -3,6 +3,7 @@ package migrate
 import (
 	"hash/crc32"
 	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/emq"
 	"github.com/lacewing-mqtt/lacewing/cli/migrate/inventory"
@@ -35,6 +36,7 @@ func PrepareMosquitto(keys *config.Table, o config.LoadOptions, d *mosquitto.Dep
 	}
 	for _, u := range inv.Users {
 		p := u.Password
+		u.Name = strings.Clone(u.Name) // it would keep the text of the whole file in memory
 		c, err := raftstore.ForeignCredential(u.Plugin, u.Name, raftstore.Foreign{Algo: p.Algo, Salt: p.Salt, Sum: p.Hash, Iterations: p.Iterations})
 		if err != nil {
 			o.Translation.Faults = append(o.Translation.Faults, err)
@@ -44,6 +46,7 @@ func PrepareMosquitto(keys *config.Table, o config.LoadOptions, d *mosquitto.Dep
 	}
 	if isFirst {
 		startup.Own = append([]*api.ImportBatch{}, batches(dataParts(inv))...)
+		startup.Release = d.ReleaseDatabase
 	}
 	o.Translation.Data = startup
 	return o

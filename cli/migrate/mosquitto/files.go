@@ -19,7 +19,7 @@ const (
 	maxHead = 256 << 10 // prefix used to detect the format
 	maxPEM  = 4 << 20
 	maxText = 128 << 20
-	maxDB   = 8 << 30 // read into memory, as mosquitto does
+	maxDB   = 8 << 30
 )
 
 func readFile(path string, limit int64) ([]byte, error) {

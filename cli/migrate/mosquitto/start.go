@@ -46,6 +46,7 @@ type Deployment struct {
 	texts        map[string]string // guarded by mu: the configuration files as they were last read
 	hadListeners bool              // guarded by mu
 	mainLabels   map[string]string // guarded by mu: for each type, the label of the listener that got the name external
+	database     mappedFile        // guarded by mu
 }
 
 // parse returns a reader that has read the configuration, but none of the files that it refers to. d.mu is held.

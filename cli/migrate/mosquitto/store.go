@@ -60,7 +60,7 @@ func (r *reader) database(file string) error {
 	if err != nil {
 		return err
 	}
-	data, err := readFile(file, maxDB)
+	data, err := r.readDatabase(file, info)
 	if err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func (im *Service) Take(ctx context.Context, b *api.ImportBatch) (api.ImportTall
 	if err := im.host.CheckReady(); err != nil {
 		return nil, err
 	}
-	return im.intake.take(ctx, b, im.retainsInMemory(), "")
+	return im.intake.take(ctx, b, im.retainsInMemory(), takeOptions{})
 }
 
 // retainsInMemory reports whether a restart deletes the retained messages.

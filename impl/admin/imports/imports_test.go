@@ -18,7 +18,7 @@ func TestRepeatedImportKeepsLocalChanges(t *testing.T) {
 	in := &intake{engine: c.Engine, store: c.Store}
 	importBan := func(want bool) {
 		t.Helper()
-		_, err := in.take(t.Context(), &api.ImportBatch{Bans: []api.ImportBan{{As: "client_id", Who: "pump"}}}, false, "")
+		_, err := in.take(t.Context(), &api.ImportBatch{Bans: []api.ImportBan{{As: "client_id", Who: "pump"}}}, false, takeOptions{})
 		if _, banned := c.Store.View().Ban("client_id", "pump"); err != nil || banned != want {
 			t.Errorf("got banned = %v, %v, want %v", banned, err, want)
 		}
@@ -67,7 +67,7 @@ func TestImportFollowsListsAndSuperuserFlags(t *testing.T) {
 		_, err := in.take(t.Context(), &api.ImportBatch{
 			Users:       []api.ImportUser{{Plugin: "auth_username", Name: "u", Password: api.ImportPassword{Algo: "plain", Hash: []byte("pw")}, Superuser: superuser}},
 			AccessLists: []api.ImportAccessList{{Username: "u", Rules: []api.ImportAccessRule{{Permission: permission, Action: "all", Topic: "a"}}}},
-		}, false, "")
+		}, false, takeOptions{})
 		testkit.Must(t, err)
 		user, _ := c.Store.View().Credential("auth_username", "u")
 		if got := c.Store.View().AccessList("u").Rules[0].Permission; got != want || user.Superuser != superuser {

@@ -30,9 +30,17 @@ type intake struct {
 	ledger ledger // guarded by mu
 }
 
+// takeOptions are for the imports that a node does by itself.
+type takeOptions struct {
+	userScope string // sets the receipts of users apart from those of other imports
+	// isTakeover says that the node admits no client until the import has succeeded. Queues then go to disk as they are added, and a lack
+	// of memory fails the whole batch, because another start can import it.
+	isTakeover bool
+}
+
 // take imports a batch and returns once it is on disk. volatile says that a restart deletes the retained messages, so
-// that their absence does not show that somebody cleared them. userScope sets the receipts of users apart from those of other imports.
-func (in *intake) take(ctx context.Context, items *api.ImportBatch, volatile bool, userScope string) (api.ImportTallies, error) {
+// that their absence does not show that somebody cleared them.
+func (in *intake) take(ctx context.Context, items *api.ImportBatch, volatile bool, o takeOptions) (api.ImportTallies, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if !admin.CatchUp(ctx, in.store.Sync) {
@@ -47,7 +55,7 @@ func (in *intake) take(ctx context.Context, items *api.ImportBatch, volatile boo
 	in.ledger.read(view)
 	b := &batch{
 		engine: in.engine, store: in.store, receipts: in.ledger.receipts, secret: view.Derive("import receipts"),
-		again: items.Again, volatile: volatile, userScope: userScope, tallies: api.ImportTallies{},
+		again: items.Again, volatile: volatile, takeOptions: o, tallies: api.ImportTallies{},
 	}
 	work, cancel := context.WithTimeout(ctx, batchTimeout)
 	defer cancel()
@@ -78,22 +86,26 @@ func (in *intake) take(ctx context.Context, items *api.ImportBatch, volatile boo
 			return nil, fmt.Errorf("store import receipts: %w", err)
 		}
 	}
+	if o.isTakeover && b.lacksMemory {
+		return nil, engine.ErrNoMemory
+	}
 	return b.tallies, nil
 }
 
 // batch is the state of one call to take.
 type batch struct {
-	engine    *engine.Engine
-	store     *raftstore.Store
-	receipts  map[identity]receipt // from earlier batches
-	secret    []byte
-	again     bool
-	volatile  bool   // see take
-	userScope string // see take
+	engine   *engine.Engine
+	store    *raftstore.Store
+	receipts map[identity]receipt // from earlier batches
+	secret   []byte
+	again    bool
+	volatile bool // see take
+	takeOptions
 
-	mu      sync.Mutex
-	tallies api.ImportTallies // guarded by mu
-	page    []byte            // guarded by mu: the new receipts
+	mu          sync.Mutex
+	tallies     api.ImportTallies // guarded by mu
+	lacksMemory bool // guarded by mu
+	page        []byte // guarded by mu: the new receipts
 }
 
 // errKept means that an item was skipped, because it has expired or this node has a newer or local version of it.
@@ -106,6 +118,7 @@ func (b *batch) count(kind, name string, n int, err error) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.lacksMemory = b.lacksMemory || errors.Is(err, engine.ErrNoMemory)
 	t := b.tallies[kind]
 	switch {
 	case err == nil:

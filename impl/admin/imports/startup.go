@@ -29,6 +29,8 @@ type StartupData struct {
 
 	FileUsers map[string]raftstore.Credential // of mosquitto's password file, by name; they are never stored
 	IsLossy   bool                            // the operator accepts that records of Own cannot be stored
+
+	Release func() // if set, it frees the memory that the payloads in Own have used
 }
 
 // HasDatabase reports whether the node has found a database, readable or not.
@@ -50,7 +52,7 @@ func (im *Service) TakeDatabase(ctx context.Context, s *StartupData, isReplaced 
 	if !admin.CatchUp(ctx, in.store.Sync) {
 		return nil, raftstore.ErrNoLeader
 	}
-	if err := im.takeAll(ctx, s.Own, "", s.IsLossy, sum); err != nil || !s.isShared() || in.hasReceipt(databaseTaken) {
+	if err := im.takeAll(ctx, s.Own, takeOptions{isTakeover: true}, s.IsLossy, sum); err != nil || !s.isShared() || in.hasReceipt(databaseTaken) {
 		return sum, err
 	}
 	if s.Unreadable != nil && !isReplaced {
@@ -65,7 +67,7 @@ func (im *Service) TakeDatabase(ctx context.Context, s *StartupData, isReplaced 
 			return nil, fmt.Errorf("store the access rules: %w", err)
 		}
 	}
-	if err := im.takeAll(ctx, s.Database, "", false, sum); err != nil {
+	if err := im.takeAll(ctx, s.Database, takeOptions{}, false, sum); err != nil {
 		return nil, err
 	}
 	return sum, in.store.AddReceipts(ctx, slices.Concat(databaseTaken[:], present[:], present[:]))
@@ -75,18 +77,18 @@ func (im *Service) TakeDatabase(ctx context.Context, s *StartupData, isReplaced 
 // differ from those of other imports, so a password from EMQX's database takes precedence, as it does in EMQX.
 func (im *Service) TakeBootstrap(ctx context.Context, s *StartupData) (api.ImportTally, error) {
 	sum := api.ImportTallies{}
-	err := im.takeAll(ctx, s.Bootstrap, "bootstrap ", false, sum)
+	err := im.takeAll(ctx, s.Bootstrap, takeOptions{userScope: "bootstrap "}, false, sum)
 	if err == nil && sum["users"].Kept > 0 { // another node may have stored the same users at the same time
 		clear(sum)
-		err = im.takeAll(ctx, s.Bootstrap, "bootstrap ", false, sum)
+		err = im.takeAll(ctx, s.Bootstrap, takeOptions{userScope: "bootstrap "}, false, sum)
 	}
 	return sum["users"], err
 }
 
 // takeAll imports batches and adds their outcome to sum. Unless isLossy, it fails if an item could not be stored.
-func (im *Service) takeAll(ctx context.Context, batches []*api.ImportBatch, userScope string, isLossy bool, sum api.ImportTallies) error {
+func (im *Service) takeAll(ctx context.Context, batches []*api.ImportBatch, o takeOptions, isLossy bool, sum api.ImportTallies) error {
 	for _, b := range batches {
-		tallies, err := im.intake.take(ctx, b, im.retainsInMemory(), userScope)
+		tallies, err := im.intake.take(ctx, b, im.retainsInMemory(), o)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}

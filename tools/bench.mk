@@ -39,10 +39,11 @@ bench-backlog:
 bench-streams:
 	go run ./tools/clusterbench -parts stream-rates,long-stream -nats "$$(command -v nats-server)" -rabbitmq "$$(command -v rabbitmq-server)" $(BENCH_FLAGS)
 
-# bench-idle compares the size, memory and CPU time of an idle node with nats-server and mosquitto if they are installed.
-# It takes 90 seconds. BENCH_FLAGS are passed to tools/clusterbench.
+# bench-idle compares the CPU time, wakeups and memory of a quiet node with those of MOSQUITTO, and measures an idle cluster. It takes
+# three minutes. BENCH_FLAGS are passed to tools/clusterbench: -baseline names a binary to compare with.
+MOSQUITTO ?= $(shell PATH=$$PATH:/usr/sbin command -v mosquitto)
 bench-idle:
-	go run ./tools/clusterbench -parts idle -nats "$$(PATH=$$PATH:/usr/sbin command -v nats-server)" -mosquitto "$$(PATH=$$PATH:/usr/sbin command -v mosquitto)" $(BENCH_FLAGS)
+	go run ./tools/clusterbench -parts quiet -idle 2m -mosquitto "$(MOSQUITTO)" $(BENCH_FLAGS)
 
 # bench-scaling measures the message rate and the CPU time per message of a node on 1, 2, 4 and more cores.
 # BENCH_FLAGS are passed to tools/clusterbench.

@@ -88,13 +88,13 @@ func main() {
 	queueGB := flag.Float64("queue-gb", 20, "size in the parts long-queue and long-stream, in GB")
 	parts := flag.String("parts", "compare", "comma-separated parts to run")
 	program := flag.String("program", "", "`path` of the Lacewing binary (default: build it from this source tree)")
-	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the fleet and election parts and the parts compare, idle, queue-rates and stream-rates")
+	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the fleet and election parts and the parts compare, idle, quiet, queue-rates and stream-rates")
 	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the parts compare, queue-rates and stream-rates")
 	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare, idle, queue-rates and stream-rates")
-	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the parts idle, fleet-storm, fleet-singles, broadcast-connected and broadcast-return")
+	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the parts idle, quiet, fleet-storm, fleet-singles, broadcast-connected and broadcast-return")
 	flashMQ := flag.String("flashmq", "", "`path` of FlashMQ, for the parts broadcast-connected and broadcast-return")
 	scale := flag.Float64("scale", 1, "`factor` for the number of devices in the parts whose names begin with broadcast-, failover- or pair-")
-	idleTime := flag.Duration("idle", 30*time.Second, "length of each round in the parts idle and elect-idle, and keep-alive interval in the part connected")
+	idleTime := flag.Duration("idle", 30*time.Second, "length of each round in the parts idle, quiet and elect-idle, and keep-alive interval in the part connected")
 	payload := flag.Int("payload", 64, "payload size in the part durable, in bytes")
 	devices := flag.Int("devices", 100_000, "number of devices in the fleet parts and in the part connected")
 	fleetDir := flag.String("fleet", "", "`directory` in which the fleet parts store the enrolled nodes, and find them in later runs")
@@ -127,7 +127,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	}
 	all := []part{
 		{"compare", b.compare}, {"long-queue", b.longQueue}, {"queue-rates", b.queueRates}, {"stream-rates", b.streamRates}, {"long-stream", b.longStream},
-		{"durable", b.durable}, {"idle", b.idle}, {"scaling", b.scaling}, {"connected", b.connected},
+		{"durable", b.durable}, {"idle", b.idle}, {"quiet", b.quiet}, {"scaling", b.scaling}, {"connected", b.connected},
 		b.fleetPart("fleet-enroll", (*fleet).measureEnrolling), b.fleetPart("fleet-start", (*fleet).measureStart),
 		b.fleetPart("fleet-restart", (*fleet).measureRestart), b.fleetPart("fleet-loss", (*fleet).measureLoss),
 		b.fleetPart("fleet-replace", (*fleet).measureReplacement),
@@ -160,7 +160,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	}
 	b.mqload = filepath.Join(b.work, "mqload")
 	builds := map[string]string{}
-	if slices.ContainsFunc(parts, func(p string) bool { return p != "connected" && !hasDevices(p) && !strings.HasPrefix(p, "elect-") }) {
+	if slices.ContainsFunc(parts, func(p string) bool { return p != "connected" && p != "quiet" && !hasDevices(p) && !strings.HasPrefix(p, "elect-") }) {
 		builds[b.mqload] = "./tools/mqload"
 	}
 	if b.program == "" && !slices.Equal(parts, []string{"connected"}) {

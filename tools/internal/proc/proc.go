@@ -68,15 +68,32 @@ func RSS(pid int) (int64, error) { return statusField(pid, "VmRSS") }
 // Anonymous returns the part of the resident memory that no file backs, in KiB. The kernel can reclaim the rest.
 func Anonymous(pid int) (int64, error) { return statusField(pid, "RssAnon") }
 
+// Wakeups returns how often the threads of a process have slept and been woken. Other load does not add to that, as it does to preemptions.
+func Wakeups(pid int) (sum int64, err error) {
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+	for _, thread := range threads {
+		n, _ := readField(fmt.Sprintf("/proc/%d/task/%s/status", pid, thread.Name()), "voluntary_ctxt_switches") // the thread may have ended
+		sum += n
+	}
+	return sum, err
+}
+
+// Written returns the bytes that a process has caused to be written to a disk.
+func Written(pid int) (int64, error) { return readField(fmt.Sprintf("/proc/%d/io", pid), "write_bytes") }
+
 func statusField(pid int, name string) (int64, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	return readField(fmt.Sprintf("/proc/%d/status", pid), name)
+}
+
+func readField(path, name string) (int64, error) {
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return 0, err
 	}
-	for line := range strings.Lines(string(status)) {
+	for line := range strings.Lines(string(text)) {
 		if rest, ok := strings.CutPrefix(line, name+":"); ok {
 			return strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
 		}
 	}
-	return 0, fmt.Errorf("/proc/%d/status: no %s (is it a zombie?)", pid, name)
+	return 0, fmt.Errorf("%s: no %s (is it a zombie?)", path, name)
 }

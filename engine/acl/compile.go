@@ -22,7 +22,10 @@ func (t *term) fault(format string, args ...any) *fault {
 }
 
 // compiler converts terms to rules and collects warnings.
-type compiler struct{ warnings []*fault }
+type compiler struct {
+	warnings          []*fault
+	deniesOnlyPublish bool // of the rule that is being compiled
+}
 
 func (c *compiler) compile(t *term) (u rule, err *fault) {
 	if t.kind != tuple || len(t.elems) != 2 && len(t.elems) != 4 {
@@ -65,6 +68,7 @@ func (c *compiler) compile(t *term) (u rule, err *fault) {
 	default:
 		return u, a.fault("expected subscribe, publish or pubsub, found %s", clip(a))
 	}
+	c.deniesOnlyPublish = u.verdict == engine.Deny && !u.subscr
 	topics := t.elems[3]
 	if topics.isAtom("all") {
 		return u, nil
@@ -153,7 +157,11 @@ func (c *compiler) compileTopic(t *term, deny bool) (pattern, *fault) {
 		c.warnings = append(c.warnings, t.fault("%s in %s is literal text because it is not a whole level; "+
 			"write ${username} or ${clientid} within a level, or ${%%} for a literal %%", stray, clip(t)))
 	}
-	if warning := TopicWarning(t.word); warning != "" {
+	warning := TopicWarning(t.word)
+	if c.deniesOnlyPublish { // a client can publish to a topic that begins with $share
+		warning = ReplayWarning(t.word)
+	}
+	if warning != "" {
 		c.warnings = append(c.warnings, t.fault("%s", warning))
 	}
 	p.setParts(parts)

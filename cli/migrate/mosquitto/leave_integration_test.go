@@ -165,6 +165,7 @@ func TestLeavingWithoutTheUsersStops(t *testing.T) {
 	for _, isFirst := range []bool{true, false} {
 		s.runOwn()
 		equal(t, "the first client gets in", s.login("c", "u", "secret") != nil, true)
+		equal(t, s.Output.String()+" warns", strings.Contains(s.Output.String(), "questionable"), false)
 		equal(t, "the start imports", strings.Contains(s.Output.String(), "imported users"), isFirst)
 		testkit.Must(t, s.Stop())
 		testkit.Must(t, os.RemoveAll(users))

@@ -8,7 +8,6 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	gen "github.com/lacewing-mqtt/lacewing/gen/v4"
-	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
@@ -131,7 +130,7 @@ func (h *Handlers) addAccessRule(ctx context.Context, r gen.AccessRule) error {
 	rules := conv.Map(actions[r.Action], func(action string) api.ListRule {
 		rule := api.ListRule{Permission: r.Access, Action: action, Topic: r.Topic}
 		if action == "publish" && r.Retain != nil {
-			rule.Action += accesslist.NoRetain
+			rule.Action += access.NoRetain
 		}
 		return h.admin.Lists.KeepCondition(r.Username, rule)
 	})
@@ -164,12 +163,12 @@ func (h *Handlers) CreateAccessRule(ctx context.Context, r gen.CreateAccessRuleR
 func (h *Handlers) ListAccessRules(_ context.Context, r gen.ListAccessRulesRequestObject) (gen.ListAccessRulesResponseObject, error) {
 	l, _ := h.admin.Lists.List(r.Username) // a user without a list has no rules
 	rows := []gen.AccessRule{}
-	for _, listed := range l.Rules {
-		rule := accesslist.NewRule(listed.Permission, listed.Action, listed.Topic)
+	for _, rule := range l.Rules {
+		listed, noRetain := strings.CutSuffix(rule.Action, access.NoRetain)
 		for _, action := range []string{"pub", "sub"} {
-			if rule.Action == "all" || rule.Action == actions[action][0] {
+			if listed == "all" || listed == actions[action][0] {
 				row := gen.AccessRule{Username: l.Username, Topic: rule.Topic, Action: action, Access: rule.Permission}
-				if action == "pub" && rule.NoRetain {
+				if action == "pub" && noRetain {
 					row.Retain = new(false)
 				}
 				rows = append(rows, row)

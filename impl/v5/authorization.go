@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	gen "github.com/lacewing-mqtt/lacewing/gen/v5"
-	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
@@ -21,9 +21,9 @@ import (
 
 func listToAPI(l api.UserAccess) gen.UserRules {
 	return gen.UserRules{Username: l.Username, Rules: conv.Map(l.Rules, func(r api.ListRule) gen.AccessRule {
-		rule := accesslist.NewRule(r.Permission, r.Action, r.Topic)
-		out := gen.AccessRule{Permission: rule.Permission, Action: rule.Action, Topic: rule.Topic}
-		if rule.NoRetain {
+		action, noRetain := strings.CutSuffix(r.Action, access.NoRetain)
+		out := gen.AccessRule{Permission: r.Permission, Action: action, Topic: r.Topic}
+		if noRetain {
 			out.Retain = false
 		}
 		return out
@@ -43,7 +43,7 @@ func (h *Handlers) editLists(ctx context.Context, edit access.ListEdit, lists ..
 			case r.Retain == nil || r.Retain == "":
 				rule = h.admin.Lists.KeepCondition(l.Username, rule)
 			case r.Retain == false || r.Retain == "false":
-				rule.Action += accesslist.NoRetain
+				rule.Action += access.NoRetain
 			case r.Retain != "all":
 				return invalid(fmt.Sprintf(`rule %d: retain must be "all", or false in a rule that allows publishing`, n+1))
 			}

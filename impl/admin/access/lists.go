@@ -375,6 +375,9 @@ func auditLists(ctx context.Context, edit raftstore.ListEdit, view raftstore.Vie
 	audit.Change(ctx, before, after)
 }
 
+// NoRetain is the suffix of the action of a rule that excludes retained messages.
+const NoRetain = accesslist.NoRetain
+
 // ListEdit is the kind of change that [Lists.Edit] makes.
 type ListEdit = raftstore.ListEdit
 

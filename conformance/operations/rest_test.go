@@ -1,6 +1,8 @@
 package operations
 
 import (
+	"os"
+	"path/filepath"
 	"runtime/debug"
 	"runtime/metrics"
 	"testing"
@@ -9,6 +11,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -23,8 +27,11 @@ func countWakeups() (n uint64) {
 }
 
 // startResting starts nodes that are each alone, and returns when they rest.
-func startResting(t *testing.T, size int) *clustertest.Cluster {
+func startResting(t *testing.T, size int, settings ...string) *clustertest.Cluster {
 	cl := clustertest.Simulated.New(t, size, "cluster.discovery=manual", "cluster.static.seeds=", "dashboard.default_user.password=a password of this test")
+	for _, n := range cl.Nodes {
+		n.Set(settings...)
+	}
 	cl.Start(cl.Nodes...)
 	synctest.Sleep(3 * time.Minute)
 	for _, n := range cl.Nodes {
@@ -66,6 +73,41 @@ func TestJoinEndsTheRestOfBothNodes(t *testing.T) {
 			if n.Running().Engine().Scheduler().IsResting() {
 				t.Errorf("%s rests in a cluster", n.Name)
 			}
+		}
+	})
+}
+
+// The loops of bridges and of the plugins' health do not run until they are needed.
+func TestFeatureThatIsAddedDuringARestIsWatched(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := startResting(t, 2, "mqtt.allow_anonymous=true")
+		n, far := cl.Nodes[0], cl.Nodes[1]
+		n.MustCtl("bridges", "add", "far", "address="+far.MQTT, "forwards=t")
+		synctest.Sleep(3 * time.Minute)
+		e := n.Running().Engine()
+		if !e.Scheduler().IsResting() {
+			t.Fatalf("the node does not rest again; its alarms are %v", e.Alarms().List())
+		}
+		synctest.Sleep(periodic.Until(periodic.RestPeriod))
+		testkit.Must(t, cl.Stop(far))
+		if synctest.Sleep(20 * time.Second); len(e.Alarms().List()) == 0 || e.Scheduler().IsResting() {
+			t.Errorf("got the alarms %v, resting %t", e.Alarms().List(), e.Scheduler().IsResting())
+		}
+	})
+}
+
+func TestCRLIsReadWithinASecondDuringARest(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		dir, ca := testkit.Certificates(t), testkit.NewCA(t)
+		crl := testkit.WriteFile(t, filepath.Join(dir, "crl.pem"), ca.CRL(t, time.Now()))
+		n := startResting(t, 1, "listener.ssl.external=8883", "listener.ssl.external.verify=verify_peer", "listener.ssl.external.crlfile="+crl,
+			"listener.ssl.external.certfile="+filepath.Join(dir, "cert.pem"), "listener.ssl.external.keyfile="+filepath.Join(dir, "key.pem"),
+			"listener.ssl.external.cacertfile="+testkit.WriteFile(t, filepath.Join(dir, "clients.pem"), ca.PEM())).Nodes[0]
+		synctest.Sleep(periodic.Until(periodic.RestPeriod))
+		testkit.Must(t, os.WriteFile(crl, []byte("not a list"), 0o600))
+		synctest.Sleep(time.Second)
+		if raised := n.Running().Engine().Alarms().List(); len(raised) != 1 || raised[0].ID != alarm.CRLRejected.IDFor("listener.ssl.external") {
+			t.Errorf("got the alarms %v", raised)
 		}
 	})
 }

@@ -1,7 +1,9 @@
 package operations
 
 import (
+	"bytes"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime/debug"
 	"runtime/metrics"
@@ -45,6 +47,15 @@ func startResting(t *testing.T, size int, settings ...string) *clustertest.Clust
 // One loop that runs every second, with or without the scheduler, adds at least 600 wakeups. The memory guard is such a loop here, because a
 // simulated node shares its process.
 func TestWakeupsOfTenIdleMinutes(t *testing.T) {
+	const isAlone = "WAKEUPS_TEST_IS_ALONE"
+	if os.Getenv(isAlone) == "" { // what other tests leave behind, such as garbage to sweep, would count too
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), isAlone+"=1")
+		if out, err := cmd.CombinedOutput(); err != nil || !bytes.Contains(out, []byte("--- PASS")) {
+			t.Errorf("%v\n%s", err, out)
+		}
+		return
+	}
 	simcluster.Bubble(t, func(t *testing.T) {
 		startResting(t, 1)
 		defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the collector has goroutines too

@@ -54,7 +54,7 @@ func (e *Engine) tickAlarm(now int64, a *eventAlarm, d *alarm.Definition, applie
 // tickAccessAlarms raises and clears the alarms about what only a default or a missing plugin has denied.
 func (e *Engine) tickAccessAlarms(now int64) {
 	if a := &e.refusedNewcomer; a.clearAt != 0 || a.event.Load() != nil {
-		applies := e.hasZone(e.allowsLocal) && e.LacksLogins()
+		applies := e.zones.has(e.allowsLocal) && e.LacksLogins()
 		if event, hasEnded := a.update(now, alarm.LoginRequired.Lifetime, applies); hasEnded {
 			e.alarms.Clear(alarm.LoginRequired.ID())
 		} else if event != "" {

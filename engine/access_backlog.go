@@ -362,12 +362,9 @@ func (b *Batch) reportDroppedBacklogs() {
 // nameRule names what has denied the first of the messages.
 func (x droppedBacklog) nameRule() string {
 	s := x.s
-	s.subMu.Lock()
-	subs := s.subs.all()
-	s.subMu.Unlock()
-	for _, u := range subs {
+	for _, u := range s.listSubs() {
 		if u.isSuspended() && topic.Match(u.bare(), x.topic) {
-			return s.e.subjectOf(s).nameRefusal(u.bare(), u.QoS)
+			return s.e.sessions.subjectOf(s).nameRefusal(u.bare(), u.QoS)
 		}
 	}
 	return x.permissions.HidingRule(x.topic)

@@ -87,7 +87,7 @@ func (e *Engine) recheckSessions(ctx context.Context, usernames []string, isDue 
 	var pending []<-chan struct{}
 	e.eachSessionOfUsers(ctx, usernames, func(s *Session) {
 		if isDue(s) && s.recheck() {
-			pending = append(pending, s.scheduleAwaitedCheck())
+			pending = append(pending, s.e.revocation.queue.addAwaited(s))
 		}
 	})
 	for _, done := range pending {
@@ -125,10 +125,9 @@ func (s *Session) scheduleRest(left progress) (isUrgent bool) {
 
 // recheckOnDriver is Session.recheck while c handles a packet. If the check could delay the other connections of the driver, it is left to
 // the accessQueue, and so are the deliveries after a login. See check.isInline.
-func (c *Conn) recheckOnDriver(b *Batch, isInline bool) {
-	s := c.session
+func (s *Session) recheckOnDriver(b *Batch, c *Conn, isInline bool) {
 	s.subMu.Lock()
-	size := int(s.subs.len.Load())
+	size := s.subCount()
 	if s.subState.has(subsNeedCheck) && s.mayHaveUngranted() {
 		size += s.status().queued
 	}
@@ -162,40 +161,45 @@ func (c *Conn) recheckResumed(b *Batch) {
 		}
 		access.left.Reset()
 	}
-	c.recheckOnDriver(b, true)
+	c.session.recheckOnDriver(b, c, true)
 }
 
 // recheckReauthenticated limits the session of c to the rights of its new login.
 func (c *Conn) recheckReauthenticated(b *Batch) {
 	c.inheritAnswers(&c.acl) // the attributes may have changed
 	c.session.markOutdated(byNewLogin)
-	c.recheckOnDriver(b, false)
+	c.session.recheckOnDriver(b, c, false)
 }
 
 // recheckFetched applies the rules that a packet of c has fetched to its subscriptions.
 func (c *Conn) recheckFetched(b *Batch) {
 	s := c.session
-	if s.subs.len.Load() == 0 && s.permissions.Load() == nil || !b.e.scrutinyFor(0).polls {
+	if s.subCount() == 0 && s.permissions.Load() == nil || !b.e.scrutinyFor(0).polls {
 		return
 	}
 	s.markOutdated(0)
-	c.recheckOnDriver(b, false)
+	c.session.recheckOnDriver(b, c, false)
 }
 
 // recheckRefused rechecks the named subscription of c, if it exists, because the rules have denied a SUBSCRIBE that repeats it.
 func (c *Conn) recheckRefused(b *Batch, name string) {
 	s := c.session
-	s.subMu.Lock()
-	u := s.subs.get(name)
-	isActive := u != nil && !u.isSuspended()
-	if isActive {
-		u.wasAllowed = true // so a subscription from an API is no exception
-	}
-	s.subMu.Unlock()
-	if isActive {
+	if s.noteAllowed(name) {
 		s.markOutdated(0)
-		c.recheckOnDriver(b, true)
+		c.session.recheckOnDriver(b, c, true)
 	}
+}
+
+// noteAllowed ends the exception that the named subscription has if it is from an API. It reports whether that subscription is active.
+func (s *Session) noteAllowed(name string) (isActive bool) {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	u := s.subs.get(name)
+	if u == nil || u.isSuspended() {
+		return false
+	}
+	u.wasAllowed = true
+	return true
 }
 
 // recheckArrived has the kept messages of s examined again at the end of its move, which may have brought more pages. s.mu is held.
@@ -258,7 +262,7 @@ func (e *Engine) ExemptSubscriptions(exempt func(c *ClientInfo, s Subscription) 
 // eachClientSession calls visit for the session of each client, with no lock held, until ctx is done.
 func (e *Engine) eachClientSession(ctx context.Context, visit func(*Session)) {
 	for from := ""; ; {
-		some := e.sessionsFrom(from)
+		some := e.sessions.chunkFrom(from)
 		for _, s := range some {
 			if ctx.Err() != nil {
 				return

@@ -145,12 +145,18 @@ func (l *accessLine) pace(lane accessLane) {
 	if lane != laneRefresh && lane != lanePoll {
 		return
 	}
-	e, x := l.source.pool.e, &l.lanes[lane]
-	e.revocation.queue.mu.Lock()
+	e := l.source.pool.e
+	periodic.Sleep(e.ctx, e.revocation.queue.reserveQuery(l, lane))
+}
+
+// reserveQuery returns how long a lane of l has to wait for its next query, and counts that query.
+func (q *accessQueue) reserveQuery(l *accessLine, lane accessLane) time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	x := &l.lanes[lane]
 	wait := max(time.Until(x.nextQueryAt), 0)
 	x.nextQueryAt = time.Now().Add(wait + queryInterval)
-	e.revocation.queue.mu.Unlock()
-	periodic.Sleep(e.ctx, wait)
+	return wait
 }
 
 // skipUrgent lets the last answers apply to the clients that still wait for a place in l, because its source fails for all
@@ -204,7 +210,10 @@ func (l *accessLine) noteDelay(e *Engine, j *accessJob) {
 // AccessCheckDelay returns how long the oldest check of subscriptions has been waiting for its turn at a source. A withdrawn right
 // ends that much later than Settings.ACLCache.TTL says.
 func (e *Engine) AccessCheckDelay() (delay time.Duration) {
-	q := &e.revocation.queue
+	return e.revocation.queue.longestWait(e)
+}
+
+func (q *accessQueue) longestWait(e *Engine) (delay time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, entry := range e.authorizers.values() {

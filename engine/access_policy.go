@@ -30,7 +30,7 @@ func (x accessScope) Originals(name string) []string { return x.e.impliedFilters
 // principalOf returns c with the rules from its login, which may be nil.
 func (e *Engine) principalOf(c *ClientInfo, loginRules Authorizer) permission.Principal {
 	who := permission.Principal{Client: c, Rules: loginRules, Exempt: c.Superuser}
-	if ref := e.zoneRef(c.Zone); ref != nil {
+	if ref := e.zones.get(c.Zone); ref != nil {
 		z := ref.load()
 		who.Exempt, who.WideFilters = who.Exempt || !z.EnableACL, e.grantsWideFilters(z)
 	}

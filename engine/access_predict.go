@@ -53,7 +53,7 @@ type Prediction struct {
 // PredictSession returns a Predictor for the present or the last login of a session on this node, or nil. It queries no source.
 func (e *Engine) PredictSession(clientID string) *Predictor {
 	if s := e.sessionOf(clientID); s != nil {
-		return e.subjectOf(s).predictor()
+		return e.sessions.subjectOf(s).predictor()
 	}
 	return nil
 }
@@ -200,15 +200,13 @@ func refusedBy(steps []AccessStep, by, why string) Prediction {
 
 // reachedSubscriptionQuota describes the quota that would refuse the first subscription after a clean start, or returns "".
 func (e *Engine) reachedSubscriptionQuota(clientID string) string {
-	if s := e.sessionOf(clientID); s != nil && s.subs.len.Load() > 0 { // a clean start frees those
+	if s := e.sessionOf(clientID); s != nil && s.subCount() > 0 { // a clean start frees those
 		return ""
 	}
 	if e.hasMaxSubscriptions() {
 		return "the node has reached its maximum number of subscriptions"
 	}
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	if t := e.tenants.of(clientID); t != nil && !t.admits(&e.sessions, quotaSubscriptions, false) {
+	if t := e.tenants.of(clientID); t != nil && !e.sessions.admitsSubscription(t) {
 		return "the tenant " + t.name + " has reached max_subscriptions"
 	}
 	return ""
@@ -216,14 +214,7 @@ func (e *Engine) reachedSubscriptionQuota(clientID string) string {
 
 // predictLogin yields the active subscriptions of an offline session, each with what the check at its next login would make of it.
 func (p *Predictor) predictLogin(yield func(*sub, Prediction) bool) {
-	s := p.x.s
-	s.subMu.Lock()
-	subs := s.activeSubs()
-	isExcused := map[*sub]bool{}
-	for _, u := range subs {
-		isExcused[u] = u.assigned && !s.e.scrutinyFor(causes(s.outdated.Load())).endsExcuses
-	}
-	s.subMu.Unlock()
+	subs, isExcused := p.x.s.listExcused()
 	for _, u := range subs {
 		out := Prediction{Verdict: Allow}
 		if isExcused[u] {
@@ -235,6 +226,17 @@ func (p *Predictor) predictLogin(yield func(*sub, Prediction) bool) {
 			return
 		}
 	}
+}
+
+// listExcused returns the active subscriptions, and which of them the next check would not judge.
+func (s *Session) listExcused() (subs []*sub, isExcused map[*sub]bool) {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	subs, isExcused = s.activeSubs(), map[*sub]bool{}
+	for _, u := range subs {
+		isExcused[u] = u.assigned && !s.e.scrutinyFor(causes(s.outdated.Load())).endsExcuses
+	}
+	return subs, isExcused
 }
 
 // DeniedSubscriptions returns the names of the subscriptions that the last login of an offline client may no longer make. They still
@@ -281,14 +283,19 @@ func (p *Predictor) grant(allowed []grantedSub) (granted *permission.Permissions
 	listing := x.policy.List(x.who, p.answers())
 	granted = permission.New(listing)
 	for _, u := range allowed {
-		x.s.subMu.Lock()
-		described := x.describeSub(u.sub)
-		x.s.subMu.Unlock()
-		described.Parts = u.parts
-		g, needed := listing.Grant(described, p.answers())
+		g, needed := listing.Grant(x.describeGranted(u), p.answers())
 		granted, missing = granted.With(g), append(missing, needed...)
 	}
 	return granted, missing
+}
+
+// describeGranted is describeSub with the parts that a prediction has granted.
+func (x *subject) describeGranted(u grantedSub) permission.Subscription {
+	x.s.subMu.Lock()
+	defer x.s.subMu.Unlock()
+	described := x.describeSub(u.sub)
+	described.Parts = u.parts
+	return described
 }
 
 // decideAll returns the prediction for the first request that is not allowed, or else for the first one.

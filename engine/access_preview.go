@@ -40,7 +40,7 @@ func (e *Engine) PreviewAccess(ctx context.Context, name string, candidate Autho
 	namer, _ := candidate.(RuleNamer)
 	e.eachClientSession(ctx, func(s *Session) {
 		sessions++
-		x := e.subjectOf(s)
+		x := e.sessions.subjectOf(s)
 		j := x.newJudge()
 		isDeniedNow := func(r permission.Request) bool {
 			f := j.decidePublish(r)
@@ -163,12 +163,11 @@ func (x *subject) willRequest() (r permission.Request, exists bool) {
 	if x.conn == nil {
 		return r, false
 	}
-	x.conn.mu.Lock()
-	defer x.conn.mu.Unlock()
-	if x.conn.will == nil {
+	w := x.conn.currentWill()
+	if w == nil {
 		return r, false
 	}
-	return x.conn.will.request(), true
+	return w.request(), true
 }
 
 // listRecentTopics returns what a connected client was recently allowed to publish, sorted by topic.

@@ -62,16 +62,17 @@ type accessJob struct {
 }
 
 // scheduleCheck schedules a check of s. Session.mu and Conn.mu may be held.
-func (s *Session) scheduleCheck(lane accessLane) {
-	q := &s.e.revocation.queue
+func (s *Session) scheduleCheck(lane accessLane) { s.e.revocation.queue.add(s, lane) }
+
+func (q *accessQueue) add(s *Session, lane accessLane) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.schedule(s, lane)
 }
 
-// scheduleAwaitedCheck schedules an urgent check, and returns a channel that is closed after it.
-func (s *Session) scheduleAwaitedCheck() <-chan struct{} {
-	q, done := &s.e.revocation.queue, make(chan struct{})
+// addAwaited schedules an urgent check of s, and returns a channel that is closed after it.
+func (q *accessQueue) addAwaited(s *Session) <-chan struct{} {
+	done := make(chan struct{})
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	j := q.jobOf(s)
@@ -111,7 +112,11 @@ func (q *accessQueue) schedule(s *Session, lane accessLane) {
 
 // fire implements timerOwner.
 func (j *accessJob) fire(*Batch) {
-	q := &j.s.e.revocation.queue
+	j.s.e.revocation.queue.addDue(j)
+}
+
+// addDue schedules a job whose timer has fired, unless it has ended or is waiting already.
+func (q *accessQueue) addDue(j *accessJob) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.jobs[j.s] == j && j.lane == noLane {

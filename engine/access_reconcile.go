@@ -134,7 +134,7 @@ func (s *Session) reconcile(b *Batch, k *check) progress {
 		// The rules are code of plugins, so they run without a lock, on a copy of the state. If an event or another reconcile has
 		// changed the session meanwhile, the plan is discarded.
 		state := s.outdated.Load()
-		p := s.e.subjectOf(s).plan(causes(state)&allCauses, k)
+		p := s.e.sessions.subjectOf(s).plan(causes(state)&allCauses, k)
 		change, isFinal := p.apply(b, state)
 		p.report(b, k, change)
 		if !isFinal {

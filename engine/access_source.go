@@ -200,7 +200,7 @@ func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 // reconnects and resends the message is not told that the broker already has it.
 func (c *Conn) postponePublish(b *Batch, p *packet.Publish, name string, next int) Next {
 	if p.QoS == 2 {
-		c.forgetQoS2(p.PacketID)
+		c.session.forgetQoS2(p.PacketID)
 	}
 	if b.unknown.HasFailed {
 		return c.failPublish(b, p)
@@ -231,7 +231,7 @@ type subscribeProgress struct {
 
 	replay *replayRequest // set for a replay subscription
 	reason string         // why that has failed
-	advice string // for the event of a refused filter, and not for the client
+	advice string         // for the event of a refused filter, and not for the client
 
 	awaitsCuts bool // the session is still arriving, so the filter has to wait
 }

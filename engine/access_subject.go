@@ -80,11 +80,12 @@ func (c *Conn) subject() *subject {
 func (c *Conn) bypassesRules() bool { return c.login().superuser || !c.zone.load().EnableACL }
 
 // subjectOf describes the client of s.
-func (e *Engine) subjectOf(s *Session) *subject {
-	e.sessions.mu.RLock()
+func (r *sessionTable) subjectOf(s *Session) *subject {
+	e := r.e
+	r.mu.RLock()
 	c, l := s.conn.Load(), s.lastLogin
 	if c != nil {
-		e.sessions.mu.RUnlock()
+		r.mu.RUnlock()
 		return c.subject()
 	}
 	x := &subject{s: s, isComplete: l != nil, policy: e.policy(), scrutiny: e.scrutinyFor(0), answers: s.leftAnswers()}
@@ -92,7 +93,7 @@ func (e *Engine) subjectOf(s *Session) *subject {
 	*info = ClientInfo{ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, Zone: s.zone.Load().name}
 	info.Mountpoint, info.Tenant = s.mountpoint(), t.nameOrEmpty()
 	verified, _, _ := s.knownLogin()
-	e.sessions.mu.RUnlock()
+	r.mu.RUnlock()
 	if l == nil {
 		info.UnverifiedUsername = e.distrustsUsername(info.Username, verified, t, s.policy())
 		x.who = e.principalOf(info, nil)
@@ -247,10 +248,9 @@ func earliest(a, b int64) int64 {
 }
 
 // trimAnswers forgets the verdicts on filters that c has no subscription to, once they outnumber the others.
-func (c *Conn) trimAnswers() {
+func (s *Session) trimAnswers(c *Conn) {
 	const spare = 32
-	s := c.session
-	if _, answers := c.acl.Len(); answers <= 2*int(s.subs.len.Load())+spare {
+	if _, answers := c.acl.Len(); answers <= 2*s.subCount()+spare {
 		return
 	}
 	x, filters := c.subject(), map[string]bool{}

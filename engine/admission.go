@@ -81,7 +81,7 @@ func (a *Admission) isNeededByAll(d *authPool, now int64) bool {
 	if len(chain) != 1 || chain[0].value.pool != d || now < a.bypassedUntil.Load() {
 		return false
 	}
-	return !a.e.hasListener(func(o *ListenerOptions) bool { return o.PeerCertLogin })
+	return !a.e.listeners.has(func(o *ListenerOptions) bool { return o.PeerCertLogin })
 }
 
 // noteLogin records whether an authenticated client has needed the authenticators' pool.

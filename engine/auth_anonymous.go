@@ -80,7 +80,7 @@ func (c *Conn) checkAnonymous(hs *handshake, z *Zone) packet.ReasonCode {
 
 // LacksLogins reports whether neither an authentication plugin nor a certificate can admit a client from the network.
 func (e *Engine) LacksLogins() bool {
-	return !e.HasLogins() && !e.hasListener(func(o *ListenerOptions) bool { return o.PrivateCA || o.PeerCertLogin && o.Address != "" })
+	return !e.HasLogins() && !e.listeners.has(func(o *ListenerOptions) bool { return o.PrivateCA || o.PeerCertLogin && o.Address != "" })
 }
 
 // SetLoginAdvice sets the function that says how the broker can admit clients while it has no logins. It must not block or call the engine.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"maps"
 	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -22,34 +23,50 @@ type authMethod struct {
 // remove unregisters it.
 func (e *Engine) AddAuthMethod(name string, m AuthMethod) (remove func()) {
 	added := &authMethod{m, e.authPoolIfBlocking(name, m)}
-	e.methods.mu.Lock()
-	defer e.methods.mu.Unlock()
-	if e.methods.m == nil {
-		e.methods.m = map[string]*authMethod{}
-	}
-	e.methods.m[name] = added
+	e.methods.put(name, added)
 	return func() {
-		e.methods.mu.Lock()
-		if e.methods.m[name] == added {
-			delete(e.methods.m, name)
-		}
-		e.methods.mu.Unlock()
+		e.methods.remove(name, added)
 		if added.pool != nil {
 			added.pool.close()
 		}
 	}
 }
 
-func (e *Engine) method(name string) (*authMethod, bool) {
-	e.methods.mu.RLock()
-	defer e.methods.mu.RUnlock()
-	m, ok := e.methods.m[name]
+func (t *authMethods) put(name string, m *authMethod) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.m == nil {
+		t.m = map[string]*authMethod{}
+	}
+	t.m[name] = m
+}
+
+// remove removes m, unless another method has replaced it.
+func (t *authMethods) remove(name string, m *authMethod) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.m[name] == m {
+		delete(t.m, name)
+	}
+}
+
+// all returns a copy of the table.
+func (t *authMethods) all() map[string]*authMethod {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return maps.Clone(t.m)
+}
+
+func (t *authMethods) get(name string) (*authMethod, bool) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	m, ok := t.m[name]
 	return m, ok
 }
 
 // beginAuth starts the enhanced authentication that a CONNECT requests [MQTT-4.12.0-1].
 func (c *Conn) beginAuth(b *Batch, hs *handshake) Next {
-	m, ok := b.e.method(hs.connect.AuthMethod)
+	m, ok := b.e.methods.get(hs.connect.AuthMethod)
 	if !ok || !c.zone.load().usesMethod(m.AuthMethod) {
 		return c.refuse(b, packet.BadAuthenticationMethod)
 	}
@@ -141,7 +158,7 @@ func (c *Conn) handleAuth(b *Batch, flags byte, body []byte) Next {
 	case hs != nil && hs.exchange != nil && a.Code == packet.ContinueAuthentication &&
 		a.Method == hs.connect.AuthMethod:
 	case c.session != nil && hs == nil && c.method != "" && a.Code == packet.ReAuthenticate && a.Method == c.method:
-		m, ok := b.e.method(a.Method)
+		m, ok := b.e.methods.get(a.Method)
 		if !ok {
 			return c.fail(b, packet.BadAuthenticationMethod)
 		}
@@ -159,7 +176,7 @@ func (c *Conn) handleAuth(b *Batch, flags byte, body []byte) Next {
 	default: // [MQTT-4.12.0-7]
 		return c.fail(b, packet.ProtocolError)
 	}
-	m, ok := b.e.method(a.Method)
+	m, ok := b.e.methods.get(a.Method)
 	if !ok {
 		return c.fail(b, packet.BadAuthenticationMethod)
 	}

@@ -67,11 +67,9 @@ func (e *Engine) AuthWaits() []AuthWait {
 	for _, l := range e.authenticators.get() {
 		pools = append(pools, l.value.pool)
 	}
-	e.methods.mu.RLock()
-	for _, m := range e.methods.m {
+	for _, m := range e.methods.all() {
 		pools = append(pools, m.pool)
 	}
-	e.methods.mu.RUnlock()
 	return e.sumWaits(pools)
 }
 

@@ -107,7 +107,7 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 	if _, code := c.setMountpoint(hs, c.zone.load(), &d); code != packet.Success {
 		return refuse("mountpoint", code)
 	}
-	if p.AppliesBansAndQuotas && !c.fitsTenant(r.ClientID) {
+	if p.AppliesBansAndQuotas && !l.e.sessions.fitsTenant(c, r.ClientID) {
 		hs.why = "the tenant " + c.tenant.name + " has reached max_connections, so only a client that is already connected can connect again"
 		return refuse("tenants", packet.QuotaExceeded)
 	}
@@ -150,12 +150,11 @@ func (l *Listener) imaginaryConn(info ConnInfo) *Conn {
 }
 
 // fitsTenant reports whether max_connections of the client's tenant, if it has one, would admit it.
-func (c *Conn) fitsTenant(clientID string) bool {
-	sessions := &c.l.e.sessions
-	sessions.mu.RLock()
-	defer sessions.mu.RUnlock()
-	s, _ := sessions.tree.Get(clientID)
-	return c.tenant == nil || c.tenant.admitsConnection(sessions, s, s != nil)
+func (r *sessionTable) fitsTenant(c *Conn, clientID string) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	s, _ := r.tree.Get(clientID)
+	return c.tenant == nil || c.tenant.admitsConnection(r, s, s != nil)
 }
 
 // explainRefusalCode explains a reason code for which a login records no reason of its own.

@@ -69,9 +69,7 @@ func ListProofs(l *Listener) (all []NamedProof) {
 			add(a.name, a.value.a)
 		}
 	}
-	l.e.methods.mu.RLock()
-	methods := maps.Clone(l.e.methods.m)
-	l.e.methods.mu.RUnlock()
+	methods := l.e.methods.all()
 	for _, name := range slices.Sorted(maps.Keys(methods)) {
 		if m := methods[name].AuthMethod; z.usesMethod(m) {
 			add(name, m)

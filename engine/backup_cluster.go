@@ -99,9 +99,7 @@ func (r *Restore) AwaitRoutes(ctx context.Context, peers []string) error {
 	l, version := &r.e.links, r.e.links.routeVersion()
 	for _, peer := range peers {
 		knows := func() bool {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			return slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.peer == peer && c.link.routes.Status().Has(version) })
+			return slices.ContainsFunc(l.connected(), func(c *Conn) bool { return c.link.peer == peer && c.link.routes.Status().Has(version) })
 		}
 		if peer != r.e.id && !pollUntil(ctx, knows) {
 			return &PeerError{Peer: peer}

@@ -56,9 +56,13 @@ func (e *Engine) noteHandedOn(k *fanout, g *shareGroup) {
 	if h == nil || k.m.QoS == 0 {
 		return
 	}
+	h.addHandedOn(slot{Msg: k.refMessage().Ref(), Group: g.handle()})
+}
+
+func (h *BackupHold) addHandedOn(sl slot) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.handedOn = append(h.handedOn, slot{Msg: k.refMessage().Ref(), Group: g.handle()})
+	h.handedOn = append(h.handedOn, sl)
 }
 
 func (h *BackupHold) takeHandedOn() []slot {

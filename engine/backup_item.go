@@ -131,7 +131,7 @@ func (e *Engine) Contents() (n BackupCounts) {
 
 // eachSession calls f for every entry of the session table, with no lock held.
 func (e *Engine) eachSession(f func(*Session)) {
-	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
+	for some := e.sessions.chunkFrom(""); len(some) > 0; some = e.sessions.chunkFrom(some[len(some)-1].clientID + "\x00") {
 		for _, s := range some {
 			f(s)
 		}

@@ -53,7 +53,7 @@ func (h *BackupHold) DeleteMessages(ctx context.Context) {
 		e.retainer.clear(b, &Message{Topic: v.Msg.Topic, Inside: true})
 	})
 	for x, ok := e.delayed.pop(math.MaxInt64); ok; x, ok = e.delayed.pop(math.MaxInt64) {
-		e.endDelayed(x)
+		e.delayed.end(x)
 	}
 	for _, o := range e.Outboxes() {
 		o.Purge()
@@ -148,7 +148,7 @@ func (r *Restore) endRound(ctx context.Context) error {
 	for len(sessions) > 0 && p.budget.Load() > 0 {
 		w := p.newWriter()
 		sessions = slices.DeleteFunc(sessions, func(s *Session) bool {
-			_, complete := w.selectRuns(s)
+			_, complete := s.selectRuns(w)
 			return complete
 		})
 		if err := w.write(ctx); err != nil { // the messages are in the journal, and the pager tries again
@@ -381,13 +381,19 @@ func (r *Restore) addDelayed(b *Batch, x *BackupItem) {
 		r.counts.Expired++
 		return
 	}
-	e.delayed.mu.Lock()
-	defer e.delayed.mu.Unlock()
-	e.putMessage(b, m, false)
-	b.stage(e.durable.store.PutDelayed(m.Number.Load(), x.Due))
-	e.durable.addUse(m)
-	e.delayed.push(delayedMessage{due: e.timeline.FromWall(x.Due), m: m})
+	e.delayed.addRestored(b, m, x.Due)
 	r.counts.Delayed++
+}
+
+// addRestored stages a message from a backup and schedules it, whatever the limits are. due is a wall time.
+func (d *delayed) addRestored(b *Batch, m *refMessage, due int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e := d.e
+	e.putMessage(b, m, false)
+	b.stage(e.durable.store.PutDelayed(m.Number.Load(), due))
+	e.durable.addUse(m)
+	d.push(delayedMessage{due: e.timeline.FromWall(due), m: m})
 }
 
 // Finish publishes the wills or starts their delays, and delivers the messages for share groups. Both need the subscriptions of all
@@ -415,7 +421,7 @@ func (r *Restore) Finish(ctx context.Context) (BackupCounts, error) {
 		m := adoptMessage(b, x.Message)
 		k.begin(b, &m.Message, false)
 		k.ref, k.generation = m, e.router.generation.Load()
-		if g != nil && b.deliverShared(k, g, memberFilter{}) {
+		if g != nil && g.deliver(b, k, memberFilter{}) {
 			r.counts.Queued++
 		} else {
 			r.counts.Dropped++

@@ -49,16 +49,12 @@ func (h *BackupHold) Snapshot() (*Snapshot, error) {
 	p := &Snapshot{e: e}
 	defer e.pager.pin()()
 	p.copyOutboxes()
-	e.eachSession(p.copySession)
+	e.eachSession(func(s *Session) { s.copyInto(p) })
 	// A session that has ended meanwhile may still be handing its messages on to its share groups.
-	ended := e.awaitEnding()
+	ended := e.durable.awaitEnding(e.ctx)
 	p.addShared(h.takeHandedOn())
 	p.orphans.pages = append(p.orphans.pages, e.pager.copyOrphans().pages...)
-	e.delayed.mu.Lock()
-	for _, x := range e.delayed.all() {
-		p.delayed = append(p.delayed, delayedMessage{due: x.due, m: x.m.Ref()})
-	}
-	e.delayed.mu.Unlock()
+	p.delayed = e.delayed.copyAll()
 	e.retainer.eachBackedUp(func(v *retained.Entry) {
 		p.retained = append(p.retained, retainedCopy{v.Msg.Topic, v.Changed(), v.Msg})
 	})
@@ -77,6 +73,16 @@ func (h *BackupHold) Snapshot() (*Snapshot, error) {
 	}
 	p.pin = e.pager.pinForBackup(copies...)
 	return p, nil
+}
+
+// copyAll returns the waiting messages, each with a reference of its own.
+func (d *delayed) copyAll() (all []delayedMessage) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, x := range d.all() {
+		all = append(all, delayedMessage{due: x.due, m: x.m.Ref()})
+	}
+	return all
 }
 
 // copyOutboxes copies all outboxes in one instant, because a message can pass from one to another, for example when it
@@ -100,7 +106,7 @@ func (p *Snapshot) copyOutboxes() {
 	}
 }
 
-func (p *Snapshot) copySession(s *Session) {
+func (s *Session) copyInto(p *Snapshot) {
 	e := p.e
 	if !s.kind.has(hasHome) {
 		return

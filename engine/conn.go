@@ -524,7 +524,7 @@ func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 			return c.fail(b, err)
 		}
 		if c.link != nil {
-			c.announceOwedCuts(b)
+			b.e.links.announceOwedCuts(b, c)
 		}
 		if !c.isReadAhead() { // otherwise it was answered when it was read
 			c.answerPing(b)
@@ -593,4 +593,82 @@ func (c *Conn) clientID() string {
 		return hs.req.ClientID
 	}
 	return ""
+}
+
+// isReady reports whether a successful CONNACK is in the output.
+func (c *Conn) isReady() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.ready
+}
+
+// connectedSince returns the instant at which the connection was accepted.
+func (c *Conn) connectedSince() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.connectedAt
+}
+
+// restartIdleTimeout gives a connection that has no CONNACK yet its whole idle timeout again.
+func (c *Conn) restartIdleTimeout(now int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.ready {
+		c.connectedAt = now
+	}
+}
+
+// requestedExpiry returns the session expiry interval while the CONNECT is handled, during which nothing else changes it.
+func (c *Conn) requestedExpiry() uint32 { return c.expiry }
+
+// endsItsSession reports whether the session ends with the connection.
+func (c *Conn) endsItsSession() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.expiry == 0
+}
+
+// countDelivered returns the number of messages that were sent, without retransmissions.
+func (c *Conn) countDelivered() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.sent.delivered
+}
+
+// countBytes returns the number of bytes that were sent and received.
+func (c *Conn) countBytes() (sent, received int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.sent.bytes, c.received.bytes.Load()
+}
+
+// currentWill returns the will, or nil.
+func (c *Conn) currentWill() *will {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.will
+}
+
+// claimWill records the claim under which the will, if there is one, takes effect.
+func (c *Conn) claimWill(claim Fence) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.noteWill(claim)
+}
+
+// limitWill makes the will, if there is one, lapse once tooLate is set.
+func (c *Conn) limitWill(tooLate *atomic.Bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.will != nil {
+		c.will.tooLate = tooLate
+	}
+}
+
+// takeWill removes the will of an ending connection, which may be nil. It also returns the final session expiry interval.
+func (c *Conn) takeWill() (w *will, expiry uint32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	w, c.will = c.will, nil
+	return w, c.expiry
 }

@@ -81,11 +81,15 @@ func (c *Conn) ReadLimit() int {
 		return math.MaxInt
 	}
 	if p := c.pause.Load(); p != nil {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return max(p.room(), minBacklog/4)
+		return p.readLimit()
 	}
 	return c.l.e.readAhead.share() + int(c.unpausedKiB)<<10
+}
+
+func (p *connPause) readLimit() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return max(p.room(), minBacklog/4)
 }
 
 // An inputBacklog is the input that has been read during a pause.

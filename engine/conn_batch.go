@@ -169,7 +169,7 @@ func (b *Batch) Flush() {
 		b.runPostponed()
 	}
 	for b.feeds.len() > 0 {
-		b.e.needPump(b.feeds.pop())
+		b.e.pumps.add(b.feeds.pop())
 	}
 }
 
@@ -186,7 +186,7 @@ func (b *Batch) FlushRound() (more bool) {
 	}
 	if b.feeds.len() > 0 {
 		b.begin()
-		b.e.feedDue(b, b.feeds.pop())
+		b.feeds.pop().feedDue(b)
 		b.finish()
 	}
 	return b.feeds.len()+b.postponed.len() > 0

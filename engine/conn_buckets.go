@@ -78,11 +78,21 @@ func (t *keptBuckets) take(key uint64) tokenbucket.Bucket {
 // resumeBucket gives a new connection the publish limit's bucket of its client ID. The previous connection has ended.
 func (c *Conn) resumeBucket() {
 	if l := c.limits; l != nil && l.publish.Limited() {
-		bucket := c.l.e.buckets.take(l.key)
-		l.publishTokens.mu.Lock()
-		l.publishTokens.bucket = bucket
-		l.publishTokens.mu.Unlock()
+		l.publishTokens.replace(c.l.e.buckets.take(l.key))
 	}
+}
+
+func (k *sharedBucket) replace(bucket tokenbucket.Bucket) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.bucket = bucket
+}
+
+// copy returns the bucket, and the later of now and the latest instant that it has seen.
+func (k *sharedBucket) copy(now int64) (tokenbucket.Bucket, int64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.bucket, max(k.now, now)
 }
 
 // keepBucket keeps the publish limit's bucket of a connection that is ending, unless the bucket is full.
@@ -93,9 +103,7 @@ func (c *Conn) keepBucket(b *Batch) {
 	if l == nil || !l.publish.Limited() {
 		return
 	}
-	l.publishTokens.mu.Lock()
-	bucket, now := l.publishTokens.bucket, max(l.publishTokens.now, b.now)
-	l.publishTokens.mu.Unlock()
+	bucket, now := l.publishTokens.copy(b.now)
 	probe := bucket
 	refill := probe.Spend(now, l.publish, cmp.Or(l.publish.Burst, l.publish.Rate))
 	if refill == 0 {

@@ -507,7 +507,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	if code := c.mount(b, hs, z, &d); code != packet.Success {
 		return c.refuse(b, code)
 	}
-	if code := c.precheckConnections(b, hs); code != packet.Success {
+	if code := b.e.sessions.precheckConnections(b, c, hs); code != packet.Success {
 		return c.refuse(b, code)
 	}
 	if p.Version == packet.V5 {
@@ -585,14 +585,14 @@ func (c *Conn) findSession(b *Batch, hs *handshake) Next {
 func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	e, z := b.e, c.zone.load()
 	hs.straying, hs.proof = c.strayingSession(hs), c.proofToStore()
-	o, code := e.open(b, c, hs)
+	o, code := e.sessions.open(b, c, hs)
 	if o.otherUser != nil {
 		if hs.recheck == nil { // release the claim during the recheck, which can be slow; it is made again afterwards
 			c.settle(b, hs, false)
 			return c.recheckSession(b, hs, o.otherUser)
 		}
 		if o.occupant == nil {
-			o, code = c.openRechecked(b, hs, o.otherUser)
+			o, code = o.otherUser.openRechecked(b, c, hs)
 		}
 	}
 	if o.occupant != nil {
@@ -622,7 +622,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	if o.present && c.ofClient() {
 		c.recheckResumed(b)
 	}
-	if o.imported && (hs.resubscribe || s.subs.len.Load() == 0) { // Session Present = 0 makes the client subscribe again
+	if o.imported && (hs.resubscribe || s.subCount() == 0) { // Session Present = 0 makes the client subscribe again
 		o.present = false
 	}
 	if !o.imported || !o.present {
@@ -633,9 +633,9 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	}
 	c.resumeBucket()
 	if o.orphan != nil {
-		e.terminate(b, o.orphan, o.reason)
+		o.orphan.terminate(b, o.reason)
 	}
-	e.router.updateMemberships(b, s)
+	s.updateMemberships(b)
 	if c.keepAlive > 0 {
 		c.setTimeout(b.now, b.now+c.keepAliveTimeout())
 	} else {

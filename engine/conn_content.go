@@ -42,7 +42,7 @@ const unportablePropertyText = "a property has a control character or a nonchara
 // CheckContent returns an error if Zone.StrictTopics or Zone.MaxPayloadSize of the default zone rejects a message. It is for the messages
 // that a connector receives from another broker, because a connector has no zone. name replaces the topic of p.
 func (e *Engine) CheckContent(name string, p *packet.Publish) error {
-	switch z := e.hostEngine().zoneRef(DefaultZoneName).load(); {
+	switch z := e.hostEngine().zones.get(DefaultZoneName).load(); {
 	case z.MaxPayloadSize > 0 && len(p.Payload) > z.MaxPayloadSize:
 		return fmt.Errorf("its payload of %d bytes exceeds zone.%s.max_payload_size", len(p.Payload), DefaultZoneName)
 	case z.StrictTopics && (!isPortable(name) || !hasPortableProperties(p.Properties)):

@@ -79,10 +79,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 			return
 		}
 		c.wait = spareDeferred.Get().(*deferred)
-		du := &b.e.durable
-		du.mu.Lock()
-		du.pending = append(du.pending, c)
-		du.mu.Unlock()
+		b.e.durable.listPending(c)
 	}
 	q := c.wait
 	q.last = max(q.last, w.at)
@@ -102,6 +99,20 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 		w.m.Ref()
 	}
 	q.list = append(q.list, w)
+}
+
+// listPending makes releaseCommitted send the deferred packets of c.
+func (du *durability) listPending(c *Conn) {
+	du.mu.Lock()
+	defer du.mu.Unlock()
+	du.pending = append(du.pending, c)
+}
+
+// listCaller makes releaseCommitted answer w.
+func (du *durability) listCaller(w caller) {
+	du.mu.Lock()
+	defer du.mu.Unlock()
+	du.callers = append(du.callers, w)
 }
 
 // answer sends the acknowledgement described by w to the client whose input is being parsed. Acknowledgements that need
@@ -236,8 +247,7 @@ func (q *deferred) drop() {
 
 // releaseCommitted acts on the store's progress. It sends the deferred packets whose data is committed, rejects the
 // messages that the store failed to write, and resumes the deliveries and callers that were waiting.
-func (e *Engine) releaseCommitted() {
-	du := &e.durable
+func (du *durability) releaseCommitted(e *Engine) {
 	if du.store == nil {
 		return
 	}
@@ -358,7 +368,7 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 		c.session.pump(b, c)
 	}
 	if subscribed {
-		b.e.feed(b, c.session)
+		c.session.feed(b)
 	}
 	return more
 }
@@ -409,9 +419,7 @@ func (e *Engine) await(ctx context.Context, at Position) error {
 		return nil
 	}
 	w := caller{at, make(chan error, 1)}
-	du.mu.Lock()
-	du.callers = append(du.callers, w)
-	du.mu.Unlock()
+	du.listCaller(w)
 	du.store.Want(at)
 	e.Progress() // the commit may have happened before w was registered
 	select {

@@ -62,11 +62,11 @@ func (c *Conn) end(b *Batch, x ending) {
 		c.captureWillAuthor(e)
 	}
 	hadWill := left != nil
-	s, sessionEnded, w := e.leave(b, c, x)
+	s, sessionEnded, w := e.sessions.leave(b, c, x)
 	sessionContinues := s != nil && !sessionEnded
 	connectedFired := c.closeTransport(b, x)
 	if sessionContinues {
-		e.router.updateMemberships(b, s)
+		s.updateMemberships(b)
 	}
 	c.l.count(x.reason)
 	if x.lateWill && hadWill && !e.homes.copies.isPublished(left) {
@@ -112,7 +112,7 @@ func (c *Conn) reportEnd(b *Batch, r endReport) {
 	}
 	c.endRecord(b, r.hadWill)
 	if r.sessionEnded {
-		e.terminate(b, s, r.reason)
+		s.terminate(b, r.reason)
 	}
 	b.endReceipt(receipt)
 	b.fireHooks()
@@ -189,12 +189,7 @@ func (c *Conn) captureWillAuthor(e *Engine) {
 	if w == nil {
 		return
 	}
-	if !hasSession { // Engine.open checks c.ended under this lock, so the answer is final
-		e.sessions.mu.RLock()
-		hasSession = c.session != nil
-		e.sessions.mu.RUnlock()
-	}
-	if !hasSession {
+	if !hasSession && !e.sessions.hasAttached(c) {
 		return
 	}
 	l, hasReachedSource := c.login(), c.acl.Bequeath(&w.acl)

@@ -124,7 +124,7 @@ func (c *Conn) flush(b *Batch) {
 	}
 	if resume {
 		c.noteAlive(b.now)
-		c.resumeAside(b)
+		c.pause.Load().resumeAside(b)
 	}
 	if feed {
 		c.session.pump(b, c)

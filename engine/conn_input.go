@@ -39,13 +39,18 @@ func (c *Conn) markLeft(b *Batch) {
 	hadDeliveries := c.ready
 	c.mu.Unlock()
 	if p := c.pause.Load(); p != nil && isNews {
-		p.mu.Lock()
-		p.backlog.markEnded()
-		p.mu.Unlock()
+		p.markEnded()
 	}
 	if isNews && hadDeliveries {
-		b.e.router.updateMemberships(b, c.session)
+		c.session.updateMemberships(b)
 	}
+}
+
+// markEnded notes that no input follows the backlog.
+func (p *connPause) markEnded() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.backlog.markEnded()
 }
 
 func (c *Conn) hasLeft() bool { return c.activity.Load()&clientLeft != 0 }

@@ -75,9 +75,7 @@ func (l *lostConnections) addRestored(b *Batch, x *StoredSession) {
 	if x.Will != nil && x.Will.Author != nil {
 		lost.client = x.Will.describeAuthor()
 	}
-	e.sessions.mu.Lock()
-	lost.client.Connection = e.sessions.number(x.Fence, b.wall())
-	e.sessions.mu.Unlock()
+	lost.client.Connection = e.sessions.numberRestored(x.Fence, b.wall())
 	if x.isConnRecord() {
 		lost.record = x
 		e.durable.live.Add(sizeSession)
@@ -101,7 +99,11 @@ func (l *lostConnections) rewrite() {
 // clients that reconnect. Otherwise Run or Advance calls it. Each connection is reported once. In a cluster it works in
 // the background, and a client that returns has its connection reported first.
 func (e *Engine) ReportLostConnections() {
-	l := &e.lostConns
+	e.lostConns.reportAll()
+}
+
+func (l *lostConnections) reportAll() {
+	e := l.e
 	if !l.unreported.Load() || !l.unreported.Swap(false) {
 		return
 	}
@@ -139,7 +141,7 @@ func (l *lostConnections) finishOne(lost *lostConnection, report bool) {
 	wasConnected := lost.record == nil || lost.record.Connected
 	switch {
 	case lost.willOf != nil:
-		e.endHold(lost.willOf, report)
+		lost.willOf.endHold(report)
 		l.remove(lost)
 	case lost.will == nil:
 		if report && wasConnected {

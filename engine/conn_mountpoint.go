@@ -175,7 +175,7 @@ func (s *Session) mountpoint() string {
 }
 
 // strayingSession returns the session of the connecting client if its mountpoint is unknown, and it has a subscription outside
-// the client's mountpoint. Engine.open compares known mountpoints itself.
+// the client's mountpoint. sessionTable.open compares known mountpoints itself.
 func (c *Conn) strayingSession(hs *handshake) *Session {
 	if c.mountpoint == "" || hs.connect.CleanStart {
 		return nil
@@ -187,9 +187,7 @@ func (c *Conn) strayingSession(hs *handshake) *Session {
 	if _, known := s.knownMountpoint(); known {
 		return nil
 	}
-	s.subMu.Lock()
-	defer s.subMu.Unlock()
-	if slices.ContainsFunc(s.subs.all(), func(u *sub) bool { return !strings.HasPrefix(u.bare(), c.mountpoint) }) {
+	if slices.ContainsFunc(s.listSubs(), func(u *sub) bool { return !strings.HasPrefix(u.bare(), c.mountpoint) }) {
 		return s
 	}
 	return nil
@@ -216,13 +214,11 @@ func (e *Engine) reviewMountpoints() {
 			ofListeners = append(ofListeners, l.Mountpoint)
 		}
 	}
-	e.zones.mu.Lock()
-	for name, z := range e.zones.m {
-		if template := z.load().Mountpoint; template != "" && name != importedZone {
-			all["zone "+name] = template
+	for name, z := range e.zones.all() {
+		if z.Mountpoint != "" {
+			all["zone "+name] = z.Mountpoint
 		}
 	}
-	e.zones.mu.Unlock()
 	for _, owner := range slices.Sorted(maps.Keys(all)) {
 		template := all[owner]
 		if p := topic.UnknownPlaceholder(template); p != "" {

@@ -60,7 +60,7 @@ func TestSessionDoesNotCrossMountpoints(t *testing.T) {
 			s.mounting.Store(nil)
 			w.pass(time.Second)
 		}
-		if got := w.e.subjectOf(s).info.Mountpoint; got != "acme/" {
+		if got := w.e.sessions.subjectOf(s).info.Mountpoint; got != "acme/" {
 			t.Errorf("restored %t: the offline session has the mountpoint %q, want acme/", restored, got)
 		}
 		second := bolt.connect(packet.V5, "id", persistent)

@@ -94,7 +94,7 @@ func (c *Conn) postponeRouting(b *Batch, p *packet.Publish, where placement, ste
 // setAside returns a function that passes b.msg to step after a suspension. As in postponePublish, a QoS 2 packet ID is released meanwhile.
 func (c *Conn) setAside(b *Batch, p *packet.Publish, step publishStep) func(*Batch) Next {
 	if p.QoS == 2 {
-		c.forgetQoS2(p.PacketID)
+		c.session.forgetQoS2(p.PacketID)
 	}
 	c.unhandled.Add(1)
 	in, m, staged := *p, b.msg.Clone(), b.reply.staged
@@ -113,7 +113,7 @@ func (c *Conn) setAside(b *Batch, p *packet.Publish, step publishStep) func(*Bat
 		defer c.flushAcks(b)
 		b.in, b.msg, b.reply.staged = in, *m, staged
 		if in.QoS == 2 {
-			if _, code := c.recordQoS2(b, in.PacketID, c.zone.load()); code != packet.Success {
+			if _, code := c.session.recordQoS2(b, c, in.PacketID, c.zone.load()); code != packet.Success {
 				return c.fail(b, code)
 			}
 		}
@@ -135,7 +135,7 @@ func (c *Conn) divert(b *Batch, p *packet.Publish, l limit) Next {
 // dropAbandoned drops b.msg, whose connection has ended while it was offloaded. It has not been acknowledged, and must not follow the will.
 func (c *Conn) dropAbandoned(b *Batch, p *packet.Publish) Next {
 	if p.QoS == 2 {
-		c.forgetQoS2(p.PacketID)
+		c.session.forgetQoS2(p.PacketID)
 	}
 	c.unhandled.Add(1)
 	b.counts[PublishError]++

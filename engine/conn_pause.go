@@ -67,30 +67,11 @@ func (c *Conn) suspend(b *Batch, reason pauseReason, call *poolCall) (*connPause
 	c.flushAcks(b)
 	p := c.pause.Load()
 	if p == nil { // so this is the driver's goroutine
-		p = &connPause{c: c, backlog: inputBacklog{budget: &b.e.readAhead}}
-		p.timer.Owner = p
-		p.backlog.setParsing(len(c.tail))
+		p = &connPause{c: c}
+		p.init(&b.e.readAhead)
 		c.unpausedKiB = 0
 	}
-	p.mu.Lock()
-	isFirst := c.pause.Swap(p) == nil
-	p.reason, p.call = reason, call
-	p.outlivesClose = c.session != nil && c.link == nil
-	if c.hasLeft() {
-		p.backlog.markEnded()
-	}
-	if p.isHeld || !p.backlog.isScanned() { // the node has not been listening
-		p.heardAt.Store(b.now)
-	}
-	var found sighting
-	if c.session != nil && c.isNetworkClient() {
-		found = p.backlog.beginScan(c.version, c.tail)
-	}
-	c.unhandled.Add(found.messages)
-	wasHeld, isHeld := p.isHeld, p.room() <= 0
-	p.isHeld = isHeld && (isFirst || wasHeld) // a driver that is reading stops when it brings input
-	closed := p.dueEnd()
-	p.mu.Unlock()
+	found, wasHeld, isHeld, closed := p.beginWait(b, reason, call)
 
 	c.attend(b, found)
 	if closed != nil {
@@ -106,6 +87,42 @@ func (c *Conn) suspend(b *Batch, reason pauseReason, call *poolCall) (*connPause
 		c.t.Resume()
 	}
 	return p, readOnSuspended
+}
+
+func (p *connPause) init(budget *readAheadBudget) {
+	p.timer.Owner, p.backlog.budget = p, budget
+	p.backlog.setParsing(len(p.c.tail))
+}
+
+// beginWait makes p the pause of its connection, and records what that waits for. It returns what the unparsed input contains, whether the
+// driver was and is to be held, and the end of the connection if that is due.
+func (p *connPause) beginWait(b *Batch, reason pauseReason, call *poolCall) (found sighting, wasHeld, isHeld bool, closed *ending) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c := p.c
+	isFirst := c.pause.Swap(p) == nil
+	p.reason, p.call = reason, call
+	p.outlivesClose = c.session != nil && c.link == nil
+	if c.hasLeft() {
+		p.backlog.markEnded()
+	}
+	if p.isHeld || !p.backlog.isScanned() { // the node has not been listening
+		p.heardAt.Store(b.now)
+	}
+	if c.session != nil && c.isNetworkClient() {
+		found = p.backlog.beginScan(c.version, c.tail)
+	}
+	c.unhandled.Add(found.messages)
+	wasHeld, isHeld = p.isHeld, p.room() <= 0
+	p.isHeld = isHeld && (isFirst || wasHeld) // a driver that is reading stops when it brings input
+	return found, wasHeld, isHeld, p.dueEnd()
+}
+
+// endWait undoes beginWait. The pause lasts until its backlog is empty.
+func (p *connPause) endWait() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.reason, p.call = notWaiting, nil
 }
 
 // room returns how many more bytes the driver may read. p.mu is held.
@@ -140,9 +157,10 @@ func (p *connPause) dueEnd() *ending {
 // hasPausedInput reports whether a pause delays any input of c.
 func (c *Conn) hasPausedInput() bool {
 	p := c.pause.Load()
-	if p == nil {
-		return false
-	}
+	return p != nil && p.delaysInput()
+}
+
+func (p *connPause) delaysInput() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.hasInput()
@@ -232,9 +250,10 @@ func (c *Conn) timeOut(b *Batch) {
 // isReadAhead reports whether the packet that is being handled has passed the scan of a backlog.
 func (c *Conn) isReadAhead() bool {
 	p := c.pause.Load()
-	if p == nil {
-		return false
-	}
+	return p != nil && p.hasScanned()
+}
+
+func (p *connPause) hasScanned() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.backlog.isScanned()
@@ -243,9 +262,10 @@ func (c *Conn) isReadAhead() bool {
 // postponeClose puts the end of the stream behind the input that is paused, and reports whether there is any.
 func (c *Conn) postponeClose(x ending) bool {
 	p := c.pause.Load()
-	if p == nil {
-		return false
-	}
+	return p != nil && p.postponeClose(x)
+}
+
+func (p *connPause) postponeClose(x ending) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.outlivesClose || !p.hasInput() {
@@ -320,9 +340,7 @@ func (c *Conn) resumeOn(b *Batch, then func(*Batch) Next) {
 	case Hold:
 		next = c.startBlocking(b)
 	case ReadOn:
-		p.mu.Lock()
-		p.reason, p.call = notWaiting, nil
-		p.mu.Unlock()
+		p.endWait()
 	}
 	if next == ReadOn && len(c.tail) > 0 {
 		next = c.handleInput(b, nil)
@@ -334,15 +352,14 @@ func (c *Conn) resumeOn(b *Batch, then func(*Batch) Next) {
 }
 
 // resumeAside ends a wait that blocks no packet. A backlog gets its own goroutine, because the caller serves other connections too.
-func (c *Conn) resumeAside(b *Batch) {
-	p := c.pause.Load()
+func (p *connPause) resumeAside(b *Batch) {
 	p.mu.Lock()
 	if len(p.backlog.chunks) == 0 {
 		p.finish(b)
 		return
 	}
 	p.mu.Unlock()
-	b.e.workers.start(func() { c.resume(readOn) }) // if the engine is closing, it ends the connection
+	b.e.workers.start(func() { p.c.resume(readOn) }) // if the engine is closing, it ends the connection
 }
 
 func readOn(*Batch) Next { return ReadOn }
@@ -374,11 +391,7 @@ func (p *connPause) finish(b *Batch) {
 		p.heardAt.Store(b.now)
 	}
 	c.lastSeen.Store(p.heardAt.Load())
-	c.mu.Lock()
-	if !c.ready {
-		c.connectedAt = b.now
-	}
-	c.mu.Unlock()
+	c.restartIdleTimeout(b.now)
 	p.isOver = true
 	p.backlog.discard()
 	c.pause.Store(nil)
@@ -422,7 +435,7 @@ func (p *connPause) fire(b *Batch) {
 	case reason == forCongestion && c.link == nil && b.e.isBackedUp():
 		b.e.setTimer(&p.timer, b.now+pauseCheckInterval)
 	case reason == forCongestion && (isDue || !c.mustYield()):
-		c.resumeAside(b)
+		c.pause.Load().resumeAside(b)
 	case reason != forCongestion && (isDue || c.limits.outdated(c)):
 		c.resume(readOn)
 	default:

@@ -112,7 +112,7 @@ func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topic
 		return c.publishAfterWill(b, p, en.topic)
 	}
 	if p.QoS == 2 {
-		known, code := c.recordQoS2(b, p.PacketID, z)
+		known, code := c.session.recordQoS2(b, c, p.PacketID, z)
 		if code != packet.Success {
 			return c.fail(b, code)
 		}
@@ -282,7 +282,7 @@ func (c *Conn) qos2Packet(p *packet.Publish) qos2Packet {
 func (b *Batch) persistHandledQoS2(c *Conn, p *packet.Publish) {
 	if publisher := c.qos2Packet(p); publisher.isPersisted() {
 		b.fanout.stored = false
-		b.fanout.closePublication(b, publisher)
+		publisher.closePublication(b, &b.fanout)
 	}
 }
 
@@ -317,7 +317,7 @@ func (c *Conn) rejectAtLimit(b *Batch, p *packet.Publish, l limit) Next {
 	}
 	b.counts[PublishError]++
 	if p.QoS == 2 {
-		c.forgetQoS2(p.PacketID)
+		c.session.forgetQoS2(p.PacketID)
 	}
 	c.end(b, ending{reason: ReasonBusy, detail: string(l)})
 	return Stop
@@ -373,7 +373,7 @@ func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, 
 		w.kind = packet.TypePubrec // [MQTT-4.3.3-8]
 		b.counts[PacketsPubrecSent]++
 		if code.Failed() && c.version == packet.V5 { // [MQTT-4.3.3-9]; an MQTT 3.x client still sends PUBREL
-			c.forgetQoS2(p.PacketID)
+			c.session.forgetQoS2(p.PacketID)
 		}
 	}
 	c.answer(b, w, code)

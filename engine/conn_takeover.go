@@ -13,8 +13,8 @@ import (
 
 // A takeover is a handover. The old connection handles the input that had reached this node at the first attempt, ends, and reports its end.
 //
-// Invariant: a client ID has at most one occupant. A connection occupies it from Engine.open until it has finished, which means that
-// Conn.end has returned and no goroutine is handling its input. Neither Engine.open nor a move proceeds while there is an occupant. They
+// Invariant: a client ID has at most one occupant. A connection occupies it from sessionTable.open until it has finished, which means that
+// Conn.end has returned and no goroutine is handling its input. Neither sessionTable.open nor a move proceeds while there is an occupant. They
 // wait on goroutines of their own, and nothing else waits.
 
 const (
@@ -106,9 +106,14 @@ func (r *sessionTable) occupant(clientID string, s *Session) *Conn {
 			return c
 		}
 	}
-	r.ending.mu.Lock()
-	defer r.ending.mu.Unlock()
-	if c := r.ending.of[clientID]; !c.hasFinished() {
+	return r.ending.unfinished(clientID)
+}
+
+// unfinished returns the ended connection of a client ID that has not finished yet, or nil.
+func (t *endingConns) unfinished(clientID string) *Conn {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if c := t.of[clientID]; !c.hasFinished() {
 		return c
 	}
 	return nil
@@ -289,7 +294,7 @@ func (c *Conn) keepMemberships(old *Conn) (release func(*Batch)) {
 	return func(b *Batch) {
 		s.successors.Add(-1)
 		if !s.isAttended() {
-			b.e.router.updateMemberships(b, s)
+			s.updateMemberships(b)
 		}
 	}
 }

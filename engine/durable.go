@@ -317,7 +317,7 @@ func (s *Session) putDelivery(b *Batch, d *persistedState, sl *slot) {
 			d.barriers = append(d.barriers, g)
 		}
 		if s.conn.Load() != nil {
-			b.listBlocked(s, d)
+			b.e.durable.listBlocked(b, s, d)
 		}
 	}
 }
@@ -472,7 +472,7 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	committed := b.e.durable.store.Committed()
 	if at := d.idFreeAt(seq); at > committed {
 		b.wanted = max(b.wanted, at)
-		b.listBlocked(s, d)
+		b.e.durable.listBlocked(b, s, d)
 		return false
 	}
 	i, ok := d.barrierOf(seq)
@@ -482,7 +482,7 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	g := &d.barriers[i]
 	end := Position(g.m.EndedAt.Load())
 	if end == 0 || end > committed || g.at > committed {
-		b.listBlocked(s, d)
+		b.e.durable.listBlocked(b, s, d)
 		return false
 	}
 	d.removeBarrier(i)
@@ -519,7 +519,7 @@ func (s *Session) recordSending(b *Batch, c *Conn, sl *slot, z *Zone) bool {
 		}
 		if d.reservedAt > committed {
 			b.wanted = max(b.wanted, d.reservedAt)
-			b.listBlocked(s, d)
+			b.e.durable.listBlocked(b, s, d)
 			return false
 		}
 	}
@@ -552,13 +552,12 @@ func (q sessionEdit) awaitsCommit(sl *slot) bool {
 }
 
 // listBlocked makes releaseCommitted resume the deliveries of s. s.mu is held.
-func (b *Batch) listBlocked(s *Session, d *persistedState) {
+func (du *durability) listBlocked(b *Batch, s *Session, d *persistedState) {
 	b.pressing = true
 	if d.listed {
 		return
 	}
 	d.listed = true
-	du := &b.e.durable
 	du.mu.Lock()
 	du.blocked = append(du.blocked, s)
 	du.mu.Unlock()
@@ -650,10 +649,10 @@ func (p qos2Packet) withSession(f func(number uint64)) {
 
 // closePublication ends the publication of k, so that a crash preserves all of its deliveries and the packet identifier of its
 // publisher, or none of them.
-func (k *fanout) closePublication(b *Batch, publisher qos2Packet) {
+func (p qos2Packet) closePublication(b *Batch, k *fanout) {
 	du := &b.e.durable
-	number, id := uint64(publisher.receipt), publisher.id
-	if s := publisher.session; s != nil {
+	number, id := uint64(p.receipt), p.id
+	if s := p.session; s != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if d := s.persisted.Load(); d != nil && !s.dead {

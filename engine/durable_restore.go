@@ -378,18 +378,17 @@ func (r *restorer) register(s *Session, connected bool) {
 	if e.moves.addRestored(s); s.isStub() { // a forwarding stub is not in the session table
 		return
 	}
-	e.sessions.mu.Lock()
-	e.register(s)
-	if connected {
-		s.putSession(b)
-	}
-	if s.will != nil && e.held.private && e.guest == nil {
-		e.lostConns.add(&lostConnection{client: ClientInfo{ClientID: s.clientID}, fence: s.fence, willOf: s})
-	}
-	if r.hold {
-		e.held.hold(s)
-	}
-	e.sessions.mu.Unlock()
+	e.sessions.addRestored(s, func() {
+		if connected {
+			s.putSession(b)
+		}
+		if s.will != nil && e.held.private && e.guest == nil {
+			e.lostConns.add(&lostConnection{client: ClientInfo{ClientID: s.clientID}, fence: s.fence, willOf: s})
+		}
+		if r.hold {
+			e.held.hold(s)
+		}
+	})
 	for _, at := range []int64{firstExpiryCheck(s.expiry, s.expireAt), s.willAt} {
 		if at != 0 {
 			e.setTimer(&s.timer, at)
@@ -405,7 +404,7 @@ func (r *restorer) subscription(s *Session, d *persistedState, x *StoredSubscrip
 	}
 	u := newSub(s, x.Subscription)
 	s.resumeFeed(u, x)
-	e.insertSub(u)
+	u.s.insertSub(u)
 	d.subs += u.stored()
 	e.durable.live.Add(u.stored())
 }
@@ -507,7 +506,7 @@ type groupDelivery struct {
 }
 
 // isRepeated reports whether another member has the QoS 2 delivery x too. That is so if a crash interrupted
-// Batch.pass, in which case neither member has sent it.
+// Session.pass, in which case neither member has sent it.
 func (r *restorer) isRepeated(d *persistedState, x *StoredDelivery) bool {
 	if r.orderly || x.QoS != 2 || x.Recorded || x.Share == "" || linkproto.IsControl(x.Share) {
 		return false

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"maps"
 	"math"
 	"slices"
@@ -38,7 +39,7 @@ func (c storeClient) Rewrite(before Position) bool {
 	du.rewritten.Store(uint64(before)) // must come first, so that concurrent deliveries see it
 	e.forgetShared()
 	for from := ""; e.ctx.Err() == nil; {
-		some := e.sessionsFrom(from)
+		some := e.sessions.chunkFrom(from)
 		if len(some) == 0 {
 			break
 		}
@@ -68,17 +69,16 @@ func (c storeClient) Rewrite(before Position) bool {
 	b := e.borrowBatch()
 	e.delayed.rewrite(b, before)
 	b.release()
-	return e.awaitEnding()
+	return e.durable.awaitEnding(e.ctx)
 }
 
 // awaitEnding waits until the removal of every session that has died so far is staged. Until then their wills and
 // shared deliveries may depend on old records.
-func (e *Engine) awaitEnding() bool {
-	du := &e.durable
+func (du *durability) awaitEnding(ctx context.Context) bool {
 	du.mu.Lock()
 	list := slices.Collect(maps.Keys(du.ending))
 	du.mu.Unlock()
-	return pollUntil(e.ctx, func() bool {
+	return pollUntil(ctx, func() bool {
 		du.mu.Lock()
 		defer du.mu.Unlock()
 		list = slices.DeleteFunc(list, func(number uint64) bool { return !du.ending[number] })
@@ -114,15 +114,17 @@ func (e *Engine) rewriteSession(s *Session, before Position) bool {
 
 // rewrite restages s and its contents if any of them were staged at or before the given position. It returns false if
 // it must be retried. routes is the result of rewriteRoutes, if s is a link session.
-func (s *Session) rewrite(b *Batch, d *persistedState, before, routes Position) bool {
-	e := b.e
-	du := &e.durable
+func (s *Session) rewrite(b *Batch, d *persistedState, before, routes Position) (isDone bool) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.update(b, func(recordEdit) { isDone = s.restage(b, d, before, routes) })
+	return isDone
+}
+
+// restage does the work of rewrite. s.subMu, sessions.mu and s.mu are held.
+func (s *Session) restage(b *Batch, d *persistedState, before, routes Position) bool {
+	e := b.e
+	du := &e.durable
 	if s.dead || s.persisted.Load() != d || d.oldest > before {
 		return true
 	}
@@ -170,14 +172,10 @@ func (e *Engine) rewriteRetained(before Position, match func(*retained.Entry) bo
 	return true
 }
 
-// persistDeadlines stages the records of s from which a restart computes deadlines. Messages that were staged after
+// persistDeadlines stages the records from which a restart computes deadlines. Messages that were staged after
 // the given position are current.
-func (s *Session) persistDeadlines(b *Batch, before Position) {
-	e := b.e
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (q recordEdit) persistDeadlines(before Position) {
+	s, b, e := q.session, q.b, q.b.e
 	d := s.persisted.Load()
 	if d == nil || s.dead {
 		return
@@ -206,13 +204,9 @@ func (s *Session) persistDeadlines(b *Batch, before Position) {
 	})
 }
 
-// ageRestored corrects the deadlines of s that count from before the start; see engine_downtime.go.
-func (s *Session) ageRestored() {
-	e := s.e
-	e.sessions.mu.Lock()
-	defer e.sessions.mu.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// ageRestored corrects the deadlines that count from before the start; see engine_downtime.go.
+func (q recordEdit) ageRestored() {
+	s, e := q.session, q.session.e
 	d := s.persisted.Load()
 	if d == nil || s.dead {
 		return

@@ -16,7 +16,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/inflight"
-	"github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/timerwheel"
@@ -154,7 +153,6 @@ type Engine struct {
 	admission                        Admission
 	busy                             busyTopics
 	traces                           atomic.Pointer[[]*trace]
-	traceMu                          sync.Mutex
 	gauges                           gauges
 	counters                         []counterShard
 	batches                          sync.Pool
@@ -165,7 +163,6 @@ type Engine struct {
 	sys                              sysTopics
 	sweepDue                         int64
 	sweeps                           atomic.Uint32
-	stepping                         sync.Mutex
 	ticks                            tickPlan
 	scheduler                        periodic.Scheduler
 	mayRest                          func() bool // see Options.MayRest
@@ -189,6 +186,9 @@ type Engine struct {
 	delayedFailedLog, delayedFullLog loglimit.Limiter // limit the log lines about delayed messages
 	ctx                              context.Context  // canceled by Close; ends blocking calls and background work
 	cancel                           context.CancelFunc
+
+	traceMu  sync.Mutex // serializes the changes of traces
+	stepping sync.Mutex // held during Advance
 }
 
 // New creates an engine and restores the content of o.Store, if any. Timers do not run until [Engine.Run] or
@@ -234,14 +234,14 @@ func newEngine(o Options, g *guest) (*Engine, error) {
 	e.wheel.Begin(e.started)
 	e.batches.New = func() any { return e.NewBatch() }
 	e.hooks.Store(&hookSet{})
-	e.router.trie, e.router.rows = newRouteTrie(), new(ordered.Tree[string, struct{}])
-	e.sessions.tree, e.sessions.byUser = new(ordered.Tree[string, *Session]), userIndex{}
+	e.router.init()
+	e.sessions.init(e)
 	e.retainer.e, e.retainer.table = e, retained.NewTable()
 	e.retainer.table.TombstoneMemory = o.TombstoneMemory
 	e.id, e.retainer.clock.Node = o.ID, hlc.NodeOf(o.ID)|rand.Uint64()&hlc.ProcessBits
 	e.isTiebreaker = o.Tiebreaker
 	e.draining.Store(o.Tiebreaker)
-	e.alarms.e, e.lostConns.e, e.admission.e = e, e, e
+	e.alarms.e, e.lostConns.e, e.admission.e, e.delayed.e = e, e, e, e
 	e.durable.progress = make(chan struct{}, 1)
 	e.pumps.wake, e.dueTimers.wake = make(chan struct{}, 1), make(chan struct{}, 1)
 	e.ctx, e.cancel = context.WithCancel(context.Background())
@@ -291,7 +291,7 @@ func (e *Engine) Configure(s Settings) error {
 		e.CleanACLAll()
 	}
 	if old != nil && old.SharedStrategy != s.SharedStrategy {
-		e.applyStrategies()
+		e.router.applyStrategies(e)
 	}
 	return nil
 }
@@ -338,7 +338,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	err := e.workers.wait(ctx)
 	e.links.awaitAcknowledgments(ctx)
 	for from := ""; !e.halted.Load(); {
-		some := e.sessionsFrom(from)
+		some := e.sessions.chunkFrom(from)
 		if len(some) == 0 {
 			break
 		}

@@ -33,9 +33,9 @@ func (e *Engine) reportUnsetClock() {
 
 // ageRestored applies the corrected time of the start to everything that was restored.
 func (e *Engine) ageRestored() {
-	for some := e.sessionsFrom(""); len(some) > 0 && e.ctx.Err() == nil; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
+	for some := e.sessions.chunkFrom(""); len(some) > 0 && e.ctx.Err() == nil; some = e.sessions.chunkFrom(some[len(some)-1].clientID + "\x00") {
 		for _, s := range some {
-			s.ageRestored()
+			e.sessions.updateExclusively(nil, s, recordEdit.ageRestored)
 		}
 	}
 	e.retainer.ageRestored()

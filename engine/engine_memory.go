@@ -20,7 +20,11 @@ const (
 
 // SetMemoryPressure restricts what may grow from now on. It measures all sessions, and must not be called from a hook.
 func (e *Engine) SetMemoryPressure(p MemoryPressure) {
-	sp := &e.space
+	e.space.setMemoryPressure(p)
+}
+
+func (sp *space) setMemoryPressure(p MemoryPressure) {
+	e := sp.e
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
 	if p < e.memoryPressure() { // the limits must exist for as long as the pressure

@@ -50,7 +50,7 @@ func (c *cluster) tickQuorum() {
 		return
 	}
 	how := ending{reason: ReasonBusy, code: packet.UseAnotherServer, detail: ErrNoQuorum.Error(), postponeWill: true}
-	if first { // Engine.open attaches no further clients to persistent sessions
+	if first { // sessionTable.open attaches no further clients to persistent sessions
 		n := 0
 		e.eachChunk(func(b *Batch, s *Session) {
 			if c := s.conn.Load(); c != nil && s.kind.has(isClient) && s.isPersistent() {

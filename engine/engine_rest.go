@@ -32,7 +32,7 @@ func (e *Engine) Scheduler() *periodic.Scheduler { return &e.scheduler }
 // Wake ends a rest, and returns when the $SYS topics are current.
 func (e *Engine) Wake() {
 	e.scheduler.Wake()
-	e.refreshSys()
+	e.sys.refresh(e)
 }
 
 // settle lets the node rest, unless something needs its polls.

@@ -133,7 +133,7 @@ func (e *Engine) watchUntil(end int64) {
 
 // nextDeadline returns when the next timer, $SYS publication or delayed message is due, or horizon if that is earlier.
 func (e *Engine) nextDeadline(horizon int64) int64 {
-	next := min(e.wheel.Next(horizon), e.nextSysDeadline())
+	next := min(e.wheel.Next(horizon), e.sys.nextDeadline(e))
 	if at := e.delayed.next.Load(); at > 0 {
 		next = min(next, at)
 	}
@@ -147,7 +147,7 @@ func (e *Engine) followCommits(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-e.durable.progress:
-			e.releaseCommitted()
+			e.durable.releaseCommitted(e)
 			e.storeAlarm()
 		}
 	}
@@ -192,18 +192,16 @@ func (e *Engine) advance(now time.Time, timerRounds int) {
 		e.retainer.sweepTombstones()
 	}
 	e.cluster.tickGuest(t)
-	e.runDelayed(t)
+	e.delayed.run(t)
 	e.cluster.tick(t)
 	e.tickShares()
 	e.space.tick(t)
 	e.admission.tick(t)
 	e.tickAccessAlarms(t)
 	e.readAhead.tick(e, t)
-	e.releaseCommitted()
+	e.durable.releaseCommitted(e)
 	e.unportable.tick(e, t)
-	e.sys.mu.Lock()
-	e.sysTick(t)
-	e.sys.mu.Unlock()
+	e.sys.tick(e, t)
 	e.runPumps(maxPumps)
 }
 
@@ -247,12 +245,12 @@ const maxPumps = 1000
 type pumpList struct {
 	mu   sync.Mutex
 	list []*Session
+
 	wake chan struct{}
 }
 
-// needPump asks Run to continue delivering retained messages to s.
-func (e *Engine) needPump(s *Session) {
-	p := &e.pumps
+// add asks Run to continue delivering retained messages to s.
+func (p *pumpList) add(s *Session) {
 	p.mu.Lock()
 	p.list = append(p.list, s)
 	p.mu.Unlock()
@@ -262,19 +260,24 @@ func (e *Engine) needPump(s *Session) {
 	}
 }
 
+func (p *pumpList) takeAll() []*Session {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	list := p.list
+	p.list = nil
+	return list
+}
+
 // runPumps delivers one chunk to each listed session, for at most the given number of rounds. e.stepping is held.
 func (e *Engine) runPumps(rounds int) {
 	for range rounds {
-		e.pumps.mu.Lock()
-		list := e.pumps.list
-		e.pumps.list = nil
-		e.pumps.mu.Unlock()
+		list := e.pumps.takeAll()
 		if len(list) == 0 {
 			return
 		}
 		b := e.borrowBatch()
 		for _, s := range list {
-			e.feedDue(b, s)
+			s.feedDue(b)
 			b.Flush()
 			b.begin()
 		}

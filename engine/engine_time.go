@@ -112,7 +112,7 @@ func (e *Engine) applyClockStep() {
 		before = store.Staged()
 	}
 	for from := ""; e.ctx.Err() == nil; {
-		some := e.sessionsFrom(from)
+		some := e.sessions.chunkFrom(from)
 		if len(some) == 0 {
 			break
 		}
@@ -122,7 +122,7 @@ func (e *Engine) applyClockStep() {
 			if c := s.conn.Load(); c != nil {
 				c.recheckLease(b)
 			}
-			s.persistDeadlines(b, before)
+			s.update(b, func(q recordEdit) { q.persistDeadlines(before) })
 		}
 		b.release()
 	}

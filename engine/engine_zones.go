@@ -38,16 +38,22 @@ func (e *Engine) SetZone(name string, z Zone) error {
 	}
 	z.attributes, _ = clientattr.Parse(z.ClientAttributes) // it has been validated
 	z.QueuePriorities = maps.Clone(z.QueuePriorities)
-	e.zones.mu.Lock()
-	defer e.zones.mu.Unlock()
-	if e.zones.m == nil {
-		e.zones.m = map[string]*zoneRef{}
+	e.zones.put(name, z, e.noteLimitsChanged)
+	return nil
+}
+
+// put stores a valid zone, and then calls changed.
+func (t *zoneTable) put(name string, z Zone, changed func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.m == nil {
+		t.m = map[string]*zoneRef{}
 	}
 	set := func(name string) {
-		r := e.zones.m[name]
+		r := t.m[name]
 		if r == nil {
 			r = &zoneRef{name: name}
-			e.zones.m[name] = r
+			t.m[name] = r
 		}
 		r.value.Store(&z)
 	}
@@ -56,19 +62,18 @@ func (e *Engine) SetZone(name string, z Zone) error {
 		set(importedZone)
 	}
 	refusing, binding := false, false
-	for _, r := range e.zones.m {
+	for _, r := range t.m {
 		refusing = refusing || r.load().RefuseWhenFull
 		binding = binding || r.load().UseUsernameAsID
 	}
-	e.zones.binding.Store(binding)
-	e.zones.refusing.Store(refusing)
-	e.noteLimitsChanged()
-	return nil
+	t.binding.Store(binding)
+	t.refusing.Store(refusing)
+	changed()
 }
 
 // Zone returns a copy of the named zone, and whether it exists.
 func (e *Engine) Zone(name string) (Zone, bool) {
-	r := e.zoneRef(name)
+	r := e.zones.get(name)
 	if r == nil {
 		return Zone{}, false
 	}
@@ -77,11 +82,11 @@ func (e *Engine) Zone(name string) (Zone, bool) {
 	return z, true
 }
 
-// hasZone reports whether any zone matches.
-func (e *Engine) hasZone(matches func(*Zone) bool) bool {
-	e.zones.mu.Lock()
-	defer e.zones.mu.Unlock()
-	for _, r := range e.zones.m {
+// has reports whether any zone matches.
+func (t *zoneTable) has(matches func(*Zone) bool) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, r := range t.m {
 		if matches(r.load()) {
 			return true
 		}
@@ -89,19 +94,19 @@ func (e *Engine) hasZone(matches func(*Zone) bool) bool {
 	return false
 }
 
-func (e *Engine) zoneRef(name string) *zoneRef {
-	e.zones.mu.Lock()
-	defer e.zones.mu.Unlock()
-	return e.zones.m[name]
+func (t *zoneTable) get(name string) *zoneRef {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.m[name]
 }
 
 // storedZone returns the zone of a restored session, or the default zone if that zone no longer exists.
 func (e *Engine) storedZone(stored string) *zoneRef {
 	name, _ := cutProof(stored)
-	if z := e.zoneRef(name); z != nil {
+	if z := e.zones.get(name); z != nil {
 		return z
 	}
-	return e.zoneRef(DefaultZoneName)
+	return e.zones.get(DefaultZoneName)
 }
 
 // noteLimitsChanged follows each change of a zone, a listener or a tenant.

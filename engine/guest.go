@@ -65,7 +65,7 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 	if o.Logger == nil {
 		o.Logger = e.log
 	}
-	settings, zones := e.guestSettings(), e.copyZones()
+	settings, zones := e.guestSettings(), e.zones.all()
 	options := Options{
 		ID: o.ID, Node: e.node, Logger: o.Logger, Settings: &settings, Zones: zones, Store: o.Store, HoldWills: true, Replicated: true,
 		QueueMemory: e.pager.budget.Load(), LoadWatcher: o.LoadWatcher, ClockCorrection: e.clockCorrection,
@@ -94,12 +94,12 @@ func (e *Engine) guestSettings() Settings {
 	return settings
 }
 
-// copyZones returns the configured zones of e.
-func (e *Engine) copyZones() map[string]Zone {
+// all returns copies of the configured zones.
+func (t *zoneTable) all() map[string]Zone {
 	zones := map[string]Zone{}
-	e.zones.mu.Lock()
-	defer e.zones.mu.Unlock()
-	for name, z := range e.zones.m {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, z := range t.m {
 		if name != importedZone {
 			zones[name] = *z.load()
 		}
@@ -124,7 +124,7 @@ func (g *guest) followHost() {
 	}
 	if version := g.host.limitsVersion.Load(); version != g.limitsVersion {
 		g.limitsVersion = version
-		for name, z := range g.host.copyZones() {
+		for name, z := range g.host.zones.all() {
 			_ = e.SetZone(name, z)
 		}
 	}
@@ -190,7 +190,7 @@ func (e *Engine) GuestSessions(ctx context.Context, from string) (clientIDs []st
 	if strings.HasPrefix(from, passOthers) {
 		pass = passOthers
 	}
-	some := e.sessionsFrom(strings.TrimPrefix(from, pass))
+	some := e.sessions.chunkFrom(strings.TrimPrefix(from, pass))
 	switch {
 	case len(some) == 0 && pass == passWills:
 		return nil, passOthers, nil
@@ -232,12 +232,8 @@ func (e *Engine) GuestStatus() (s GuestStatus) {
 	s.Sessions += len(e.streams.sessions())
 	arrivals, stubs := e.Moves()
 	s.Moves = arrivals + stubs
-	e.delayed.mu.Lock()
-	s.Delayed = e.delayed.count()
-	if e.delayed.publishing != nil {
-		s.Delayed++
-	}
-	e.delayed.mu.Unlock()
+	delayed := e.delayed.status()
+	s.Delayed = delayed.waiting + delayed.publishing
 	for _, o := range e.Outboxes() {
 		s.Outbound += o.unfinished()
 	}

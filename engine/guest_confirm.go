@@ -52,14 +52,17 @@ func (g *guest) requestConfirmations(now int64) {
 	sums, retains := g.host.retainer.table.Tree().BucketSums(), e.retainer.options.Load() != nil
 	b := e.borrowBatch()
 	defer b.release()
+	l.askConfirmations(b, sums, sessions+arrivals+stubs == 0, merged, retains)
+}
+
+// askConfirmations sends the requests of requestConfirmations. sums has the checksums of the host's retained messages, merged says that those
+// include the guest's, and retains that the guest has a retainer.
+func (l *links) askConfirmations(b *Batch, sums [hashtree.Buckets]uint64, isEmpty, merged, retains bool) {
 	l.sending.Lock()
 	defer l.sending.Unlock()
-	l.mu.Lock()
-	conns := l.conns
-	l.mu.Unlock()
-	for _, c := range conns {
+	for _, c := range l.connected() {
 		k := &c.link.confirmed
-		q, names := &confirmation{empty: sessions+arrivals+stubs == 0}, []string{linkproto.GuestIdle, linkproto.GuestOutboxes}
+		q, names := &confirmation{empty: isEmpty}, []string{linkproto.GuestIdle, linkproto.GuestOutboxes}
 		l.mu.Lock()
 		ask := c.link.isUp() && !k.asked && !k.complete()
 		for i := 0; ask && i < len(sums); i++ {

@@ -74,7 +74,7 @@ func (g *guest) offerRetained(now int64) (merged bool) {
 		c.link.offered = true
 		for _, name := range g.unmerged[:min(len(g.unmerged), retainsync.MaxPendingTopics)] {
 			if k.Owe(name, false) {
-				e.needPump(c.session)
+				e.pumps.add(c.session)
 			}
 		}
 	}

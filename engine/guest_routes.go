@@ -26,12 +26,9 @@ func (c *Conn) handleChecksumAtGuest(b *Batch, name string) {
 	if _, ok := linkproto.ParseRoutesEqual(name); !ok || k.catchUp.HasRoutes.Load() {
 		return
 	}
-	s.subMu.Lock()
-	groups := s.subs.all()
-	s.subMu.Unlock()
-	for _, u := range groups {
+	for _, u := range s.listSubs() {
 		if !k.announcedGroups[u.name] {
-			b.e.cutSub(b, s, u.name)
+			s.cutSub(b, u.name)
 		}
 	}
 	k.announcedGroups = nil

@@ -64,10 +64,10 @@ func (g *guest) handOverWill(lost *lostConnection) (done bool) {
 	defer k.end()
 	link.edit(b, func(q sessionEdit) { done = appendControl(q, k, linkproto.TakeWill.Name(lost.token)) })
 	if !done {
-		k.closePublication(b, qos2Packet{})
+		qos2Packet{}.closePublication(b, k)
 		return false
 	}
-	k.closePublication(b, receipt.packet())
+	receipt.packet().closePublication(b, k)
 	e.lostConns.finish(lost, false)
 	return true
 }
@@ -87,11 +87,15 @@ func (g *guest) keepHeldWill(s *Session) {
 			g.host.dropLateWill(s.clientID)
 			return
 		}
-		l := &e.lostConns
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.add(&lostConnection{client: ClientInfo{ClientID: s.clientID, Connection: f.connection()}, fence: f, record: h.w.record})
+		e.lostConns.addRunning(&lostConnection{client: ClientInfo{ClientID: s.clientID, Connection: f.connection()}, fence: f, record: h.w.record})
 	})
+}
+
+// addRunning is add for an engine that other goroutines already use.
+func (l *lostConnections) addRunning(lost *lostConnection) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.add(lost)
 }
 
 // upLinkTo returns the link session of peer if the link is up, and otherwise nil.

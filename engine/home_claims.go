@@ -410,7 +410,7 @@ func (e *Engine) ClaimsFrom(from string, yield func(clientID string, f Fence, p 
 		held bool
 	}
 	for {
-		some := e.sessionsFrom(from)
+		some := e.sessions.chunkFrom(from)
 		rows := make([]row, 0, len(some))
 		for _, s := range some {
 			if !s.kind.has(hasHome) {

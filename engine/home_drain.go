@@ -58,7 +58,7 @@ func (e *Engine) DisconnectForShutdown(ctx context.Context, from string) (client
 }
 
 func (hm *homes) disconnectPage(ctx context.Context, from string, how ending, selects func(*Session) bool) (clientIDs []string, next string, err error) {
-	some := hm.e.sessionsFrom(from)
+	some := hm.e.sessions.chunkFrom(from)
 	if len(some) == 0 {
 		return nil, "", nil
 	}
@@ -191,7 +191,7 @@ func (b *Batch) sendDelayed(l *Session, x delayedMessage) (ok bool) {
 	k.ref, k.stored = x.m.Ref(), true // see durable_receipt.go
 	l.edit(b, func(link sessionEdit) {
 		if ok = appendControl(link, k, name); ok {
-			b.e.endDelayed(x) // before the delivery can end
+			b.e.delayed.end(x) // before the delivery can end
 		}
 	})
 	k.end()
@@ -206,7 +206,6 @@ func (c *Conn) handleDelayed(b *Batch, p *packet.Publish, m *Message, publisher 
 		return c.fail(b, packet.ProtocolError)
 	}
 	m.Topic, m.QoS = string(p.Topic), qos
-	d, du := &b.e.delayed, &b.e.durable
 	k := &b.fanout
 	k.begin(b, m, false)
 	k.open = true
@@ -215,8 +214,19 @@ func (c *Conn) handleDelayed(b *Batch, p *packet.Publish, m *Message, publisher 
 	if t := b.e.tenants.ofTopic(m.Topic); t != nil {
 		t.handedOver.Add(amountOf(m).disk())
 	}
+	b.e.delayed.addHandedOver(b, k, x, due)
+	publisher.closePublication(b, k)
+	k.ref = nil // the delayed queue keeps the reference
+	k.end()
+	c.acknowledge(b, p, packet.Success, nil)
+	return ReadOn
+}
+
+// addHandedOver stages x in the open publication k, and schedules it. due is its wall time.
+func (d *delayed) addHandedOver(b *Batch, k *fanout, x delayedMessage, due int64) {
 	d.mu.Lock()
-	if du.store != nil {
+	defer d.mu.Unlock()
+	if du := &d.e.durable; du.store != nil {
 		k.store(b)
 		b.stage(du.store.PutDelayed(x.m.Number.Load(), due))
 		du.addUse(x.m)
@@ -224,10 +234,4 @@ func (c *Conn) handleDelayed(b *Batch, p *packet.Publish, m *Message, publisher 
 		du.assignNumber(x.m)
 	}
 	d.push(x)
-	d.mu.Unlock()
-	k.closePublication(b, publisher)
-	k.ref = nil // the delayed queue keeps the reference
-	k.end()
-	c.acknowledge(b, p, packet.Success, nil)
-	return ReadOn
 }

@@ -110,14 +110,7 @@ func (l *losses) countLateMessages(b *Batch, s *Session) bool {
 	if !l.e.links.on.Load() || !s.status().superseded {
 		return false
 	}
-	s.subMu.Lock()
-	s.subState.set(subsClosed, true)
-	for _, u := range s.subs.all() {
-		if u.group != nil || !crosses(u.Filter) {
-			l.e.dropSub(s, u)
-		}
-	}
-	s.subMu.Unlock()
+	s.closeSubs(func(u *sub) bool { return u.group != nil || !crosses(u.Filter) })
 	l.lateAt.Store(b.now)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,15 +125,20 @@ func (l *losses) countLateMessages(b *Batch, s *Session) bool {
 // whether it did. s.mu is held.
 func (s *Session) dropLate(b *Batch, k *fanout, sl *slot) bool {
 	l := &b.e.losses
-	l.mu.Lock()
-	ended := l.superseded[s]
-	l.mu.Unlock()
+	ended := l.supersededAt(s)
 	if !k.crossed || sl.Group != nil || sl.QoS == 0 || k.m.At.After(ended) {
 		return false
 	}
 	l.lateAt.Store(b.now)
 	b.dropped(s, sl.Msg, DropSessionEnded)
 	return true
+}
+
+// supersededAt returns the wall time at which s has ended, or zero once its late messages are no longer counted.
+func (l *losses) supersededAt(s *Session) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.superseded[s]
 }
 
 // tick logs lost messages and maintains the alarm. e.stepping is held.
@@ -153,7 +151,7 @@ func (l *losses) tick(now int64) {
 		l.mu.Unlock()
 		b := e.borrowBatch() // its flush tells other nodes of the routes
 		for s := range superseded {
-			e.dropSubs(s)
+			s.dropSubs()
 		}
 		b.release()
 	}

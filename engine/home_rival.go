@@ -48,9 +48,7 @@ func (hm *homes) serveRival(request []byte) ([]byte, error) {
 	if s == nil || e.Rejects(q.ClientID, q.Claimant) {
 		return json.Marshal(rival)
 	}
-	e.sessions.mu.RLock()
-	c, last := s.conn.Load(), s.lastLogin
-	e.sessions.mu.RUnlock()
+	c, last := e.sessions.clientOf(s)
 	if c != nil {
 		rival.Age = c.age()
 	} else if last != nil {

@@ -59,11 +59,7 @@ func (u *unclaimed) noteOpen(c *Conn, claim Fence) {
 	if previous := u.get(c.session.clientID); previous != nil && !previous.started.Load() {
 		x.concluded = previous.concluded
 	}
-	c.mu.Lock()
-	if c.will != nil {
-		c.will.tooLate = x.concluded
-	}
-	c.mu.Unlock()
+	c.limitWill(x.concluded)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.of == nil {

@@ -59,10 +59,7 @@ func (k *willCopies) follow(v *ClusterView, now int64) {
 	how := ending{reason: ReasonBusy, code: packet.UseAnotherServer, detail: "the node was marked down, and another node may have published the will"}
 	k.e.eachChunk(func(b *Batch, s *Session) {
 		if c := s.conn.Load(); c != nil {
-			c.mu.Lock()
-			w := c.will
-			c.mu.Unlock()
-			if w != nil && k.mayBePublished(w, outage) {
+			if w := c.currentWill(); w != nil && k.mayBePublished(w, outage) {
 				c.end(b, how)
 			}
 		}

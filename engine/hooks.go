@@ -177,8 +177,10 @@ type hookTable struct {
 // AddHooks registers h until remove is called. name identifies the hooks in [Engine.ForeseeHooks]. remove does not wait
 // for hooks that are running.
 func (e *Engine) AddHooks(name string, h Hooks) (remove func()) {
-	t := &e.hooks
-	p := &h
+	return e.hooks.add(name, &h)
+}
+
+func (t *hookTable) add(name string, p *Hooks) (remove func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.list = append(t.list, p)
@@ -234,15 +236,13 @@ func collect[F any](list *[]F, f F, exists bool) {
 
 // names returns the client ID and the username of the session's last connection. No lock is held.
 func (s *Session) names() ClientName {
-	if s == nil { // see recipientOf
+	if s == nil { // see Session.asRecipient
 		return ClientName{}
 	}
 	if c := s.conn.Load(); c != nil {
 		return ClientName{s.clientID, c.username, c.hasUsername}
 	}
-	s.e.sessions.mu.RLock()
-	defer s.e.sessions.mu.RUnlock()
-	return ClientName{s.clientID, s.username, s.hasUsername}
+	return s.e.sessions.nameOf(s)
 }
 
 // A Turn waits until the node has the resources for slow work, and returns the function that releases them.

@@ -93,11 +93,11 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 		u.RetainHandling = packet.RetainSendNever
 		added := newSub(s, u)
 		added.storeParts(parts)
-		if _, code := e.addSubOf(b, nil, added, nil); !code.Failed() {
+		if _, code := added.s.subscribe(b, nil, added, nil); !code.Failed() {
 			done.Subscriptions++
 		}
 	}
-	e.indexSubs(s)
+	e.sessions.indexSubs(s)
 	done.InUse, err = e.importQueue(ctx, b, s, &x)
 	if err == nil && !done.InUse {
 		done.Queued = len(x.Queue)
@@ -168,7 +168,7 @@ func (e *Engine) ensureSession(x *ImportedSession, claim Fence) (*Session, error
 }
 
 func (e *Engine) findOrCreateImported(b *Batch, x *ImportedSession, claim Fence) (*Session, error) {
-	seed := &sessionSeed{zone: e.zoneRef(importedZone),
+	seed := &sessionSeed{zone: e.zones.get(importedZone),
 		ClientID: x.ClientID, Username: x.Username, HasUsername: x.Username != "", CreatedAt: b.wall(), Expiry: packet.SessionNeverExpires,
 		Fence: claim,
 	}
@@ -180,7 +180,7 @@ func (e *Engine) findOrCreateImported(b *Batch, x *ImportedSession, claim Fence)
 		switch store := e.durable.store; {
 		case e.closing.Load() || e.draining.Load():
 			return ErrClosed
-		case e.atSessionLimit():
+		case e.sessions.isAtLimit():
 			return ErrQuota
 		case store != nil && store.Err() != nil:
 			return ErrStore
@@ -190,7 +190,7 @@ func (e *Engine) findOrCreateImported(b *Batch, x *ImportedSession, claim Fence)
 		return nil
 	}
 	for {
-		s := e.updateCurrent(b, x.ClientID, func(s *Session, r recordEdit) {
+		s := e.sessions.updateCurrent(b, x.ClientID, func(s *Session, r recordEdit) {
 			r.setFence(claim)
 			if s.isImportedOnly() {
 				r.setExpireAt(seed.expireAt)
@@ -222,7 +222,7 @@ func (e *Engine) importQueue(ctx context.Context, b *Batch, s *Session, x *Impor
 	if err != nil {
 		return false, err
 	}
-	identified := slices.DeleteFunc(s.subs.all(), func(u *sub) bool { return u.ID == 0 })
+	identified := slices.DeleteFunc(s.listSubs(), func(u *sub) bool { return u.ID == 0 })
 	from := e.labelOf(x)
 	for {
 		round := e.pager.rounds.Load()
@@ -334,7 +334,7 @@ func (e *Engine) Sync(ctx context.Context) error {
 
 // PendingImports returns the sorted client IDs of the imported sessions whose clients have not connected yet.
 func (e *Engine) PendingImports() (ids []string) {
-	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
+	for some := e.sessions.chunkFrom(""); len(some) > 0; some = e.sessions.chunkFrom(some[len(some)-1].clientID + "\x00") {
 		for _, s := range some {
 			if s.isImportedOnly() {
 				ids = append(ids, s.clientID)

@@ -158,8 +158,7 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 	if s.status().holdsBack {
 		s.e.losses.abandonOrder()
 	}
-	s.subMu.Lock()
-	for _, u := range s.subs.all() {
+	for _, u := range s.listSubs() {
 		own := u.Subscription
 		own.Filter = strings.TrimPrefix(own.Filter, h.mountpoint)
 		h.subs, filters = append(h.subs, u.Subscription), append(filters, own.Name())
@@ -167,7 +166,6 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 			filters = append(filters, u.Subscription.Name())
 		}
 	}
-	s.subMu.Unlock()
 	h.taken = map[content]int{}
 	// While the client used the old broker, the imported session collected copies of the messages that crossed the
 	// link. Mark them, unless an earlier handover was interrupted: the old broker's session may have missed some since.

@@ -54,7 +54,10 @@ type busyPublisher struct {
 // $SYS topics and messages forwarded by other nodes. The first call starts the sampling and returns nothing. Each call
 // resets the counts, so there should be only one caller.
 func (e *Engine) BusyTopics() []BusyTopic {
-	t := &e.busy
+	return e.busy.take()
+}
+
+func (t *busyTopics) take() []BusyTopic {
 	t.every.CompareAndSwap(0, 1)
 	t.mu.Lock()
 	list := t.list

@@ -54,15 +54,8 @@ func (c *Conn) describeAdmitted(hs *handshake) ClientInfo {
 
 // describe returns the session's description for hooks and management.
 func (s *Session) describe() SessionInfo {
-	s.e.sessions.mu.RLock()
-	z := s.policy()
-	info := SessionInfo{
-		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart,
-		CreatedAt: time.Unix(0, s.createdAt), Zone: s.zone.Load().name, MaxSubscriptions: z.MaxSubscriptions,
-		MaxAwaitingRel: z.MaxAwaitingRel,
-	}
-	s.e.sessions.mu.RUnlock()
-	info.Subscriptions = int(s.subs.len.Load())
+	info, z := s.e.sessions.describe(s)
+	info.Subscriptions = s.subCount()
 	var st sessionStatus
 	s.view(func(v sessionView) {
 		st, info.MaxQueue, info.MaxInflight = v.status(), v.reportedQueueLen(z), v.maxInflight(z)
@@ -72,9 +65,7 @@ func (s *Session) describe() SessionInfo {
 	info.Connected = c != nil
 	info.AwaitsAccess = c != nil && (s.permissions.Load().IsWaiting() || s.stall() != notStalled)
 	if c != nil {
-		c.mu.Lock()
-		info.Delivered += c.sent.delivered
-		c.mu.Unlock()
+		info.Delivered += c.countDelivered()
 	}
 	info.Expiry, info.Persistent = reportedExpiry(st.expiry), st.expiry > 0
 	info.Inflight, info.QueueLen, info.QueueDropped, info.Enqueued = st.inflight, st.queued, st.dropped, st.enqueued
@@ -87,4 +78,16 @@ func (s *Session) describe() SessionInfo {
 		info.QueueDropped, info.Delivered, info.Enqueued = 0, 0, 0
 	}
 	return info
+}
+
+// describe returns what the last login has determined about s, and its zone.
+func (r *sessionTable) describe(s *Session) (SessionInfo, *Zone) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	z := s.policy()
+	return SessionInfo{
+		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart,
+		CreatedAt: time.Unix(0, s.createdAt), Zone: s.zone.Load().name, MaxSubscriptions: z.MaxSubscriptions,
+		MaxAwaitingRel: z.MaxAwaitingRel,
+	}, z
 }

@@ -1,6 +1,10 @@
 package engine
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 // GroupInfo describes a shared subscription and its members on this node.
 type GroupInfo struct {
@@ -14,23 +18,11 @@ type GroupInfo struct {
 // Groups returns the shared subscriptions of this node's clients, in no particular order. Its cost is proportional to
 // the number of members.
 func (e *Engine) Groups() []GroupInfo {
-	e.router.mu.Lock()
-	groups := make([]*shareGroup, 0, len(e.router.groups))
-	for g := range e.router.groups {
-		groups = append(groups, g)
-	}
-	e.router.mu.Unlock()
+	groups := e.router.listGroups()
 	var some []*Session
 	out := make([]GroupInfo, 0, len(groups))
 	for _, g := range groups {
-		some = some[:0]
-		g.node.mu.Lock()
-		for i := range g.members {
-			if m := &g.members[i]; !m.far && !m.u.moved {
-				some = append(some, m.s)
-			}
-		}
-		g.node.mu.Unlock()
+		some = g.appendLocalSessions(some[:0])
 		if len(some) == 0 {
 			continue
 		}
@@ -50,4 +42,22 @@ func (e *Engine) Groups() []GroupInfo {
 		out = append(out, x)
 	}
 	return out
+}
+
+func (r *router) listGroups() []*shareGroup {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Keys(r.groups))
+}
+
+// appendLocalSessions appends the sessions of the members that are clients of this node.
+func (g *shareGroup) appendLocalSessions(some []*Session) []*Session {
+	g.node.mu.Lock()
+	defer g.node.mu.Unlock()
+	for i := range g.members {
+		if m := &g.members[i]; !m.far && !m.u.moved {
+			some = append(some, m.s)
+		}
+	}
+	return some
 }

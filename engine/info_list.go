@@ -2,7 +2,7 @@ package engine
 
 // Clients returns a page of the connected clients, sorted bytewise by client ID, and their total number.
 func (e *Engine) Clients(offset, limit int) (rows []ClientInfo, total int) {
-	some, total := e.page(dimConnected, offset, limit)
+	some, total := e.sessions.page(dimConnected, offset, limit)
 	rows = make([]ClientInfo, 0, len(some))
 	for _, s := range some {
 		if c := s.conn.Load(); c != nil { // the client may have disconnected since
@@ -47,7 +47,7 @@ func (e *Engine) Sessions(offset, limit int) (rows []SessionInfo, total int) {
 
 // SessionsIn is like [Engine.Sessions] for the sessions in a set.
 func (e *Engine) SessionsIn(set ClientSet, offset, limit int) (rows []SessionInfo, total int) {
-	some, total := e.page(int(set), offset, limit)
+	some, total := e.sessions.page(int(set), offset, limit)
 	rows = make([]SessionInfo, 0, len(some))
 	for _, s := range some {
 		rows = append(rows, s.describe())
@@ -66,30 +66,35 @@ func (e *Engine) Session(id string) (SessionInfo, bool) {
 // Subscriptions returns a page of all subscriptions, sorted by client ID and [Subscription.Name], and their total
 // number.
 func (e *Engine) Subscriptions(offset, limit int) (rows []SubscriptionInfo, total int) {
-	r := &e.sessions
-	r.mu.RLock()
-	total = int(r.tree.Total(dimSubs))
-	var some []*Session
-	var skip int64
-	if offset >= 0 && limit > 0 {
-		from, remainder, ok := r.tree.Seek(dimSubs, int64(offset))
-		skip = remainder
-		if ok {
-			n := -int(remainder)
-			for _, s := range r.tree.Ascend(dimSubs, from) {
-				some = append(some, s)
-				if n += int(s.subs.len.Load()); n >= limit {
-					break
-				}
-			}
-		}
-	}
-	r.mu.RUnlock()
+	some, skip, total := e.sessions.subscribersAt(offset, limit)
 	for _, s := range some {
-		rows = s.appendSubs(rows, int(skip), limit-len(rows))
+		rows = s.appendSubs(rows, skip, limit-len(rows))
 		skip = 0
 	}
 	return rows, total
+}
+
+// subscribersAt returns the sessions that have a page of all subscriptions, the number of the first session's subscriptions that precede
+// that page, and the number of all subscriptions.
+func (r *sessionTable) subscribersAt(offset, limit int) (some []*Session, skip, total int) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	total = int(r.tree.Total(dimSubs))
+	if offset < 0 || limit <= 0 {
+		return nil, 0, total
+	}
+	from, remainder, ok := r.tree.Seek(dimSubs, int64(offset))
+	if !ok {
+		return nil, 0, total
+	}
+	n := -int(remainder)
+	for _, s := range r.tree.Ascend(dimSubs, from) {
+		some = append(some, s)
+		if n += s.subCount(); n >= limit {
+			break
+		}
+	}
+	return some, int(remainder), total
 }
 
 // appendSubs appends a page of the subscriptions of s.
@@ -108,12 +113,15 @@ func (e *Engine) SubscriptionsOf(id string) []SubscriptionInfo {
 	if s == nil {
 		return nil
 	}
-	return s.appendSubs(nil, 0, int(s.subs.len.Load())+1)
+	return s.appendSubs(nil, 0, s.subCount()+1)
 }
 
 // Routes returns a page of the subscribed topic filters in sorted order, and their total number.
 func (e *Engine) Routes(offset, limit int) (rows []RouteInfo, total int) {
-	r := &e.router
+	return e.router.listRoutes(offset, limit)
+}
+
+func (r *router) listRoutes(offset, limit int) (rows []RouteInfo, total int) {
 	r.rowsMu.RLock()
 	defer r.rowsMu.RUnlock()
 	total = r.rows.Len()
@@ -135,10 +143,7 @@ func (e *Engine) Routes(offset, limit int) (rows []RouteInfo, total int) {
 
 // RoutesOf returns the route for exactly this filter, or nil.
 func (e *Engine) RoutesOf(filter string) []RouteInfo {
-	r := &e.router
-	r.rowsMu.RLock()
-	defer r.rowsMu.RUnlock()
-	if _, ok := r.rows.Get(filter); ok {
+	if (filterNames{&e.router}).has(filter) {
 		return []RouteInfo{{filter}}
 	}
 	return nil

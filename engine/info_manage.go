@@ -113,7 +113,7 @@ func (e *Engine) subscribe(id string, x Subscription, isAssigned bool) error {
 	defer b.release()
 	u := newSub(s, x)
 	u.assigned = isAssigned
-	switch _, code := e.addSubOf(b, nil, u, nil); {
+	switch _, code := u.s.subscribe(b, nil, u, nil); {
 	case code == packet.QuotaExceeded:
 		return fmt.Errorf("subscribe %q: %w", id, ErrQuota)
 	case code == packet.ServerBusy:
@@ -121,8 +121,8 @@ func (e *Engine) subscribe(id string, x Subscription, isAssigned bool) error {
 	case code.Failed(): // the session has ended in the meantime
 		return fmt.Errorf("subscribe %q: %w", id, ErrNotFound)
 	}
-	e.indexSubs(s)
-	e.feed(b, s)
+	e.sessions.indexSubs(s)
+	s.feed(b)
 	return nil
 }
 
@@ -139,8 +139,8 @@ func (e *Engine) Unsubscribe(id, filter string) error {
 	}
 	b := e.borrowBatch()
 	defer b.release()
-	if e.cutSub(b, s, Subscription{Filter: bare, Share: group}.Name()) {
-		e.indexSubs(s)
+	if s.cutSub(b, Subscription{Filter: bare, Share: group}.Name()) {
+		e.sessions.indexSubs(s)
 	}
 	return nil
 }

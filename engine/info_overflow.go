@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/steady"
 )
 
 // OverflowRetention is how long [Engine.Overflows] reports a client after its last dropped message.
@@ -68,13 +70,16 @@ func (t *overflowTable) prune(now int64) {
 
 // Overflows returns the clients whose queues have dropped messages within OverflowRetention, sorted by client ID.
 func (e *Engine) Overflows() (all []Overflow) {
-	t, now := &e.overflows, e.time()
+	return e.overflows.list(e.time(), &e.timeline)
+}
+
+func (t *overflowTable) list(now int64, timeline *steady.Clock) (all []Overflow) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.prune(now)
 	for _, id := range slices.Sorted(maps.Keys(t.byClient)) {
 		x := t.byClient[id]
-		x.First, x.Last = e.timeline.Time(x.firstAt), e.timeline.Time(x.lastAt)
+		x.First, x.Last = timeline.Time(x.firstAt), timeline.Time(x.lastAt)
 		all = append(all, x.Overflow)
 	}
 	return all

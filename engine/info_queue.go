@@ -22,14 +22,7 @@ func (e *Engine) Waiting(id string, limit, payload int) (first []Waiting, total 
 		return nil, 0, fmt.Errorf("queue of %q: %w", id, ErrNotFound)
 	}
 	defer e.pager.pin()()
-	var q queueCopy
-	s.subMu.Lock()
-	s.view(func(v sessionView) {
-		total, _ = v.queueSize()
-		q = v.copyQueued(0, limit)
-	})
-	q.allowed = s.pageScreen()
-	s.subMu.Unlock()
+	q, total := s.copyFront(limit)
 	defer unrefAll(q.slots)
 	err = q.each(e.ctx, e, func(sl *slot, _ bool) bool {
 		m := sl.Msg.Message
@@ -44,4 +37,16 @@ func (e *Engine) Waiting(id string, limit, payload int) (first []Waiting, total 
 		return nil, 0, fmt.Errorf("queue of %q: %w: %w", id, ErrStore, err)
 	}
 	return first, total, nil
+}
+
+// copyFront returns a copy of up to limit queued deliveries, and the length of the queue.
+func (s *Session) copyFront(limit int) (q queueCopy, total int) {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	s.view(func(v sessionView) {
+		total, _ = v.queueSize()
+		q = v.copyQueued(0, limit)
+	})
+	q.allowed = s.pageScreen()
+	return q, total
 }

@@ -32,14 +32,7 @@ func (e *Engine) LabelsIn(set ClientSet, from string) iter.Seq[ClientLabels] {
 	return func(yield func(ClientLabels) bool) {
 		rows := make([]ClientLabels, 0, searchStep)
 		for {
-			rows = rows[:0]
-			e.sessions.mu.RLock()
-			for _, s := range e.sessions.tree.Ascend(int(set), from) {
-				if rows = append(rows, s.labels()); len(rows) == searchStep {
-					break
-				}
-			}
-			e.sessions.mu.RUnlock()
+			rows = e.sessions.appendLabels(rows[:0], set, from)
 			for _, row := range rows {
 				if !yield(row) {
 					return
@@ -52,6 +45,24 @@ func (e *Engine) LabelsIn(set ClientSet, from string) iter.Seq[ClientLabels] {
 			runtime.Gosched() // let message traffic run
 		}
 	}
+}
+
+// appendLabels fills rows, up to searchStep, with the clients in a set from a client ID on.
+func (r *sessionTable) appendLabels(rows []ClientLabels, set ClientSet, from string) []ClientLabels {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, s := range r.tree.Ascend(int(set), from) {
+		if rows = append(rows, s.labels()); len(rows) == searchStep {
+			break
+		}
+	}
+	return rows
+}
+
+func (r *sessionTable) labelsOf(s *Session) ClientLabels {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return s.labels()
 }
 
 // labels describes s. sessions.mu is held.
@@ -71,9 +82,7 @@ func (e *Engine) LabelsOfUsers(usernames ...string) iter.Seq[ClientLabels] {
 		if some, isIndexed := e.sessionsOfUsers(usernames); isIndexed {
 			rows := make([]ClientLabels, len(some))
 			for i, s := range some {
-				e.sessions.mu.RLock()
-				rows[i] = s.labels()
-				e.sessions.mu.RUnlock()
+				rows[i] = e.sessions.labelsOf(s)
 			}
 			slices.SortFunc(rows, func(a, b ClientLabels) int { return strings.Compare(a.ClientID, b.ClientID) })
 			// A client that changes its username during the lookup can be found twice.
@@ -128,16 +137,10 @@ func (e *Engine) subscribersNear(name string) (rows []SubscriptionInfo, ok bool)
 		if node == nil {
 			continue
 		}
-		node.mu.Lock()
-		if int(node.local+node.global) > max(searchStep, total/4) {
-			node.mu.Unlock()
+		all, isFew := node.listMembers(max(searchStep, total/4))
+		if !isFew {
 			return nil, false
 		}
-		all := node.appendMembers(nil)
-		if node.wide != nil {
-			all = append(all, node.wide.all...)
-		}
-		node.mu.Unlock()
 		for _, m := range all {
 			// The router also has the subscriptions of sessions that have ended or moved.
 			if m.s.kind.has(isClient) && e.sessionOf(m.s.clientID) == m.s {
@@ -146,6 +149,27 @@ func (e *Engine) subscribersNear(name string) (rows []SubscriptionInfo, ok bool)
 		}
 	}
 	return rows, true
+}
+
+// listMembers returns all subscribers, unless more than limit of them are clients.
+func (n *filterNode) listMembers(limit int) (all members, isFew bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if int(n.local+n.global) > limit {
+		return nil, false
+	}
+	all = n.appendMembers(nil)
+	if n.wide != nil {
+		all = append(all, n.wide.all...)
+	}
+	return all, true
+}
+
+// appendReceivers appends the subscribers that get a topic which the filter matches. It locks the node no longer than router.match does.
+func (n *filterNode) appendReceivers(all members, name []byte) members {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.wide.appendMatches(n.appendMembers(all), name)
 }
 
 // appendMembers appends the subscribers of n, without n.wide and the members of share groups that have moved. n.mu is held.
@@ -167,21 +191,11 @@ func (e *Engine) SubscriptionsFrom(clientID string) iter.Seq[SubscriptionInfo] {
 		var some []*Session
 		var subs []*sub
 		for from := clientID; ; {
-			some = some[:0]
-			n := 0
-			e.sessions.mu.RLock()
-			for _, s := range e.sessions.tree.Ascend(dimSubs, from) {
-				some = append(some, s)
-				if n += int(s.subs.len.Load()); n >= searchStep {
-					break
-				}
-			}
-			e.sessions.mu.RUnlock()
+			var n int
+			some, n = e.sessions.appendSubscribers(some[:0], from)
 			for _, s := range some {
 				for after := ""; ; after = subs[searchStep-1].name {
-					s.subMu.Lock()
-					subs = s.subs.after(after, searchStep, subs[:0])
-					s.subMu.Unlock()
+					subs = s.appendSubsAfter(subs[:0], after, searchStep)
 					for _, u := range subs {
 						if !yield(u.info()) {
 							return
@@ -200,6 +214,19 @@ func (e *Engine) SubscriptionsFrom(clientID string) iter.Seq[SubscriptionInfo] {
 			runtime.Gosched()
 		}
 	}
+}
+
+// appendSubscribers appends the sessions from a client ID on, until they have searchStep subscriptions. It also returns how many they have.
+func (r *sessionTable) appendSubscribers(some []*Session, from string) (_ []*Session, n int) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, s := range r.tree.Ascend(dimSubs, from) {
+		some = append(some, s)
+		if n += s.subCount(); n >= searchStep {
+			break
+		}
+	}
+	return some, n
 }
 
 // after appends up to limit subscriptions whose names are greater than name.
@@ -233,9 +260,7 @@ func (e *Engine) EachReceiver(name string) iter.Seq[SubscriptionInfo] {
 		}
 		var all members
 		for _, node := range e.router.trie.Match([]byte(name), nil) {
-			node.mu.Lock() // held no longer than in router.match
-			all = node.wide.appendMatches(node.appendMembers(all[:0]), []byte(name))
-			node.mu.Unlock()
+			all = node.appendReceivers(all[:0], []byte(name))
 			for i := range all {
 				if all[i].s.kind.has(isClient) && !all[i].suspended && !yield(all[i].u.info()) {
 					return

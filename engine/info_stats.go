@@ -69,12 +69,10 @@ type gauges struct {
 // Stats returns a snapshot of all gauges.
 func (e *Engine) Stats() Stats {
 	g := &e.gauges
-	e.delayed.mu.Lock()
-	delayed := Stat{int64(e.delayed.count()), int64(e.delayed.most)}
-	e.delayed.mu.Unlock()
+	delayed := e.delayed.status()
 	return Stats{
 		Connections: g.connections.read(), Sessions: g.sessions.read(), SessionsPersistent: g.persistent.read(),
 		Topics: g.topics.read(), Subscribers: g.subscriptions.read(), Subscriptions: g.subscriptions.read(),
-		SubscriptionsShared: g.shared.read(), Routes: g.routes.read(), Retained: g.retained.read(), Delayed: delayed,
+		SubscriptionsShared: g.shared.read(), Routes: g.routes.read(), Retained: g.retained.read(), Delayed: Stat{int64(delayed.waiting), int64(delayed.most)},
 	}
 }

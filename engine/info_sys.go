@@ -32,51 +32,51 @@ func (e *Engine) publishOwn(name string, payload []byte, retain bool) {
 	}
 }
 
-// nextSysDeadline returns when the next topics are due. A resting node publishes them only with its polls, unless they have a reader.
-func (e *Engine) nextSysDeadline() int64 {
+// nextDeadline returns when the next topics are due. A resting node publishes them only with its polls, unless they have a reader.
+func (t *sysTopics) nextDeadline(e *Engine) int64 {
 	next, s := int64(math.MaxInt64), e.settings.Load()
-	if e.scheduler.IsResting() && e.sys.subscriptions.Load() == 0 && e.hooks.Load().deriver == nil {
+	if e.scheduler.IsResting() && t.subscriptions.Load() == 0 && e.hooks.Load().deriver == nil {
 		return next
 	}
-	e.sys.mu.Lock()
-	defer e.sys.mu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if s.SysHeartbeat > 0 {
-		next = e.sys.heartbeatDue
+		next = t.heartbeatDue
 	}
 	if s.SysInterval > 0 {
-		next = min(next, e.sys.due)
+		next = min(next, t.due)
 	}
 	return next
 }
 
-// refreshSys publishes the topics that a rest has postponed, so that a new reader finds current retained messages. No lock is held.
-func (e *Engine) refreshSys() {
-	if e.mayRest == nil || !e.sys.mu.TryLock() { // a publication in progress does the same
+// refresh publishes the topics that a rest has postponed, so that a new reader finds current retained messages. No lock is held.
+func (t *sysTopics) refresh(e *Engine) {
+	if e.mayRest == nil || !t.mu.TryLock() { // a publication in progress does the same
 		return
 	}
-	defer e.sys.mu.Unlock()
-	if e.sys.due != 0 && !e.halted.Load() {
-		e.sysTick(e.time())
+	defer t.mu.Unlock()
+	if t.due != 0 && !e.halted.Load() {
+		t.publishDue(e, e.time())
 	}
 }
 
-// sysTick publishes the $SYS topics that are due. e.sys.mu is held.
-func (e *Engine) sysTick(now int64) {
+// publishDue publishes the $SYS topics that are due. t.mu is held.
+func (t *sysTopics) publishDue(e *Engine, now int64) {
 	s := e.settings.Load()
 	// An interval may have been shortened.
-	e.sys.heartbeatDue, e.sys.due = min(e.sys.heartbeatDue, now+int64(s.SysHeartbeat)), min(e.sys.due, now+int64(s.SysInterval))
-	if s.SysHeartbeat > 0 && now >= e.sys.heartbeatDue {
-		e.sys.heartbeatDue = now + int64(s.SysHeartbeat)
+	t.heartbeatDue, t.due = min(t.heartbeatDue, now+int64(s.SysHeartbeat)), min(t.due, now+int64(s.SysInterval))
+	if s.SysHeartbeat > 0 && now >= t.heartbeatDue {
+		t.heartbeatDue = now + int64(s.SysHeartbeat)
 		e.publishSys("uptime", []byte(FormatUptime(time.Duration(now-e.started))), false)
 		e.publishSys("datetime", e.timeline.Time(now).Local().AppendFormat(nil, time.DateTime), false)
 	}
 	if !s.SysMosquitto || s.SysInterval <= 0 {
-		e.sys.mosquitto.stop(e)
+		t.mosquitto.stop(e)
 	}
-	if s.SysInterval <= 0 || now < e.sys.due {
+	if s.SysInterval <= 0 || now < t.due {
 		return
 	}
-	e.sys.due = now + int64(s.SysInterval)
+	t.due = now + int64(s.SysInterval)
 	e.publishOwn("$SYS/brokers", []byte(e.node), true)
 	e.publishSys("version", []byte(e.version), true)
 	e.publishSys("sysdescr", []byte(e.descr), true)
@@ -96,8 +96,14 @@ func (e *Engine) sysTick(now int64) {
 		publishMetric("stats/"+st.Name+"/max", st.Max)
 	}
 	if s.SysMosquitto {
-		e.sys.mosquitto.publish(e, now)
+		t.mosquitto.publish(e, now)
 	}
+}
+
+func (t *sysTopics) tick(e *Engine, now int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.publishDue(e, now)
 }
 
 // SysNames selects additional names for some $SYS metrics, for monitoring tools that expect another EMQ release.

@@ -62,20 +62,26 @@ type marked struct{ received, sent uint32 }
 //
 // If mark is set, the values that count from the last mark are reset for these clients. Only one caller should set it.
 func (e *Engine) Vitals(from string, rows []Vitals, mark bool) (n int) {
+	some := e.sessions.beginVitals(from, rows)
+	for i, s := range some {
+		s.vitals(&rows[i], mark)
+	}
+	return len(some)
+}
+
+// beginVitals resets rows to the names of the clients from a client ID on, and returns their sessions.
+func (r *sessionTable) beginVitals(from string, rows []Vitals) []*Session {
 	some := make([]*Session, 0, len(rows))
-	e.sessions.mu.RLock()
-	for _, s := range e.sessions.tree.Ascend(dimSession, from) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, s := range r.tree.Ascend(dimSession, from) {
 		if len(some) == len(rows) {
 			break
 		}
 		rows[len(some)] = Vitals{ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername}
 		some = append(some, s)
 	}
-	e.sessions.mu.RUnlock()
-	for i, s := range some {
-		s.vitals(&rows[i], mark)
-	}
-	return len(some)
+	return some
 }
 
 // VitalsOf returns the vitals of one client, without setting a mark.
@@ -84,16 +90,15 @@ func (e *Engine) VitalsOf(id string) (v Vitals, ok bool) {
 	if s == nil {
 		return v, false
 	}
-	e.sessions.mu.RLock()
-	v = Vitals{ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername}
-	e.sessions.mu.RUnlock()
+	name := e.sessions.nameOf(s)
+	v = Vitals{ClientID: name.ClientID, Username: name.Username, HasUsername: name.HasUsername}
 	s.vitals(&v, false)
 	return v, true
 }
 
 // vitals fills in all fields except the client's names.
 func (s *Session) vitals(v *Vitals, mark bool) {
-	v.Subscriptions = int(s.subs.len.Load())
+	v.Subscriptions = s.subCount()
 	var st sessionStatus
 	var oldest int64
 	s.view(func(q sessionView) {
@@ -132,12 +137,17 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 		}
 		return
 	}
+	c.addVitals(v, mark)
+}
+
+// addVitals fills in the fields that concern the connection.
+func (c *Conn) addVitals(v *Vitals, mark bool) {
 	v.Connected, v.Peer = true, c.info.Peer
 	v.ProtoName, v.ProtoVer = c.l.options().protoName(c.version), c.version
 	v.Received = c.received.messages.Load()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v.Since, v.Sent, v.Stuck = s.e.timeline.Time(c.connectedAt), c.sent.messages, c.blocked
+	v.Since, v.Sent, v.Stuck = c.l.e.timeline.Time(c.connectedAt), c.sent.messages, c.blocked
 	if c.out != nil {
 		v.Output = c.out.Size()
 	}

@@ -187,7 +187,7 @@ func (l *links) init() error {
 
 // activate begins to track what other nodes need to know: the routes, and the checksums of the retained messages.
 func (l *links) activate() {
-	l.noteRoutes()
+	l.e.router.recordChanges(l)
 	l.e.retainer.table.KeepTree()
 }
 
@@ -232,12 +232,7 @@ const (
 )
 
 // sessionOf returns the link session of peer, or nil.
-func (l *links) sessionOf(peer string) *Session {
-	l.e.sessions.mu.RLock()
-	defer l.e.sessions.mu.RUnlock()
-	s, _ := l.e.sessions.tree.Get(LinkPrefix + peer)
-	return s
-}
+func (l *links) sessionOf(peer string) *Session { return l.e.sessions.get(LinkPrefix + peer) }
 
 // LinkEpoch returns the epoch of the link session of peer, or "" if there is none.
 func (e *Engine) LinkEpoch(peer string) string {
@@ -245,9 +240,7 @@ func (e *Engine) LinkEpoch(peer string) string {
 	if s == nil {
 		return ""
 	}
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	return s.link.epoch
+	return e.sessions.epochOf(s)
 }
 
 // DropLink ends the link session of a node that has left the cluster, and discards its routes and queued messages.
@@ -264,7 +257,7 @@ func (e *Engine) DropLink(peer string) {
 		c.end(b, ending{reason: ReasonSessionEnded, code: packet.AdministrativeAction, endSession: true})
 	}
 	e.drop(b, s, ReasonSessionEnded)
-	s.forgetRefusals()
+	s.link.refusals.forget(&s.e.links.refusals.peers)
 	e.moves.nodeGone(b, peer)
 	e.lostConns.dropOrphanedOffers()
 }
@@ -290,14 +283,10 @@ func (e *Engine) Links() (all []LinkInfo) {
 		i.Queue, i.QueueBytes = st.queued+st.inflight, clampToInt(st.bytes)
 		s.view(func(v sessionView) { i.QueueAge = time.Duration(e.queueAge(v)) })
 		if c := st.conn; c != nil {
-			c.mu.Lock()
-			i.Sent, i.Received = c.sent.bytes, c.received.bytes.Load()
-			c.mu.Unlock()
+			i.Sent, i.Received = c.countBytes()
 			routes := c.link.routes.Status()
 			i.Connected, i.Up, i.Late = true, routes.Up, routes.Late
-			e.links.mu.Lock()
-			i.MissingBytes = c.link.usage[""][nodeMissing]
-			e.links.mu.Unlock()
+			i.MissingBytes = e.links.missingAt(c)
 			i.Differ = c.link.retained.DifferingBuckets()
 		}
 		all = append(all, i)
@@ -305,9 +294,16 @@ func (e *Engine) Links() (all []LinkInfo) {
 	return all
 }
 
+// missingAt returns how many bytes the peer of c has reported that its store lacks.
+func (l *links) missingAt(c *Conn) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return c.link.usage[""][nodeMissing]
+}
+
 // add registers a link connection whose session is open. created says that the session is new. sessions.mu is held.
 func (l *links) add(c *Conn, created bool) {
-	c.session.forgetRefusals()
+	c.session.link.refusals.forget(&c.session.e.links.refusals.peers)
 	l.mu.Lock()
 	c.link.created = created
 	l.conns = append(slices.Clone(l.conns), c)
@@ -388,7 +384,7 @@ func (l *links) tick(now int64) {
 			c.Do(c.compareRetained)
 		}
 		if c.link.intake.isAwaited() {
-			c.Do(c.requestIntakeMarker)
+			c.Do(func(b *Batch) { l.requestIntakeMarker(b, c) })
 		}
 	}
 	e.moves.tick(now)

@@ -252,16 +252,4 @@ func (k *backlog) advance(v sessionView, wanted, entered uint64) uint64 {
 }
 
 // sessions returns the sessions of all links, sorted by node ID.
-func (l *links) sessions() (all []*Session) {
-	l.e.sessions.mu.RLock()
-	defer l.e.sessions.mu.RUnlock()
-	for id, s := range l.e.sessions.tree.Ascend(anyWeight, LinkPrefix) {
-		if !isLinkID(id) {
-			break
-		}
-		if s.kind == kindLink {
-			all = append(all, s)
-		}
-	}
-	return all
-}
+func (l *links) sessions() []*Session { return l.e.sessions.list(kindLink, LinkPrefix) }

@@ -253,8 +253,10 @@ func (k peerConn) HeardAt() int64 {
 	return k.c.lastSeen.Load()
 }
 
-func (k peerConn) SendPing() bool {
-	c := k.c
+func (k peerConn) SendPing() bool { return k.c.sendPing() }
+
+// sendPing sends a PINGREQ on a link, and reports false if that has no CONNACK yet.
+func (c *Conn) sendPing() bool {
 	b := c.l.e.borrowBatch()
 	defer b.release()
 	c.mu.Lock()

@@ -46,7 +46,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 			e.lostConns.takeWill(b, text)
 		}
 		k := b.beginControl()
-		k.closePublication(b, publisher)
+		publisher.closePublication(b, k)
 		k.end()
 		c.acknowledge(b, p, packet.Success, nil)
 		return ReadOn
@@ -118,7 +118,7 @@ func (b *Batch) beginControl() *fanout {
 func (b *Batch) sendControl(to func(k *fanout)) {
 	k := b.beginControl()
 	to(k)
-	k.closePublication(b, qos2Packet{})
+	qos2Packet{}.closePublication(b, k)
 	k.end()
 }
 

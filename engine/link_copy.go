@@ -48,8 +48,8 @@ type heldComparison struct {
 
 // holdComparison reports whether a comparison with the peer of c has to wait for a copy, which it may begin. sums is the peer's
 // checksums, or nil.
-func (c *Conn) holdComparison(b *Batch, sums []byte) bool {
-	e, l, k := b.e, &b.e.links, &c.link.comparison
+func (l *links) holdComparison(b *Batch, c *Conn, sums []byte) bool {
+	e, k := b.e, &c.link.comparison
 	wanted := e.guest == nil && e.retainer.table.Len() < fewRetained && e.mayCopyRetained()
 	l.mu.Lock()
 	begins := false
@@ -126,8 +126,8 @@ func (c *Conn) handleAskCopy(b *Batch, body []byte) Next {
 }
 
 // handleCopy asks for the page that begins with the topic next, or ends the copy.
-func (c *Conn) handleCopy(b *Batch, next []byte) Next {
-	l, k := &b.e.links, &b.e.links.copy
+func (l *links) handleCopy(b *Batch, c *Conn, next []byte) Next {
+	k := &l.copy
 	continues := len(next) > 0 && b.e.mayCopyRetained()
 	l.mu.Lock()
 	if k.source != c {

@@ -224,7 +224,7 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		return c.handleState(b, m, o.requested)
 	}
 	if p.QoS == 2 {
-		known, code := c.recordQoS2(b, p.PacketID, c.zone.load())
+		known, code := c.session.recordQoS2(b, c, p.PacketID, c.zone.load())
 		if code != packet.Success {
 			return c.fail(b, code)
 		}

@@ -21,12 +21,23 @@ func (c *Conn) linkGreeting(b *Batch, resumed bool) []byte {
 		c.link.catchUp.Answers.Add(-1) // the answer to this ping must not pass for the answer to a later one
 		return (*packet.Pingreq)(nil).Append(nil, packet.V5)
 	}
-	l := &b.e.links
 	p := packet.Unsubscribe{Filters: []string{linkproto.InFlight(c.session.inFlightQoS2())}}
+	p.PacketID = b.e.links.expectAnswer(c, b.now)
+	return p.Append(nil, packet.V5)
+}
+
+// expectAnswer returns the packet identifier for a request that the caller sends on c itself.
+func (l *links) expectAnswer(c *Conn, now int64) uint16 {
 	l.sending.Lock()
 	defer l.sending.Unlock()
-	p.PacketID = c.link.routes.Expect(b.now, routesync.Request{})
-	return p.Append(nil, packet.V5)
+	return c.link.routes.Expect(now, routesync.Request{})
+}
+
+// request sends a request on c, in order with those about routes.
+func (l *links) request(b *Batch, c *Conn, names []string, r routesync.Request) {
+	l.sending.Lock()
+	defer l.sending.Unlock()
+	c.sendRequest(b, names, r)
 }
 
 // inFlightQoS2 returns the packet identifiers of the QoS 2 deliveries that may have been sent, as a set of bits.

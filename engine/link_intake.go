@@ -68,9 +68,9 @@ func (k *intake) handleMarker(token string) {
 	}
 }
 
-// requestIntakeMarker asks the peer for the marker, if that is due. No lock is held.
-func (c *Conn) requestIntakeMarker(b *Batch) {
-	k, l := &c.link.intake, &b.e.links
+// requestIntakeMarker asks the peer of c for the marker, if that is due. No lock is held.
+func (l *links) requestIntakeMarker(b *Batch, c *Conn) {
+	k := &c.link.intake
 	if k.state.Load() != intakeAwaited {
 		return
 	}
@@ -99,7 +99,7 @@ func (c *Conn) paceIntake(b *Batch, m *Message, receivers int) Next {
 		}
 		if receivers >= countedFanOut {
 			k.state.Store(intakeAwaited)
-			c.requestIntakeMarker(b)
+			b.e.links.requestIntakeMarker(b, c)
 		}
 	}
 	p := &e.pager

@@ -88,15 +88,37 @@ func (p *peerPace) setLocal(filter string, size int) {
 // handleAudience handles an announcement of the peer. It returns false if name is none.
 func (c *Conn) handleAudience(name string) bool {
 	filter, size, ok := linkproto.ParseAudience(name)
-	if p := &c.l.e.links.pace; filter == askForReports {
+	if filter == askForReports {
 		c.link.load.isReported.Store(true)
 	} else if ok {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		c.link.audiences.set(filter, size)
-		p.isStale = p.isStale || filter != pagerIsBehind
+		c.l.e.links.pace.setAudience(c, filter, size)
 	}
 	return ok
+}
+
+// setAudience records how many subscribers of a filter the peer of c has announced.
+func (p *peerPace) setAudience(c *Conn, filter string, size int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c.link.audiences.set(filter, size)
+	p.isStale = p.isStale || filter != pagerIsBehind
+}
+
+// hasAudience reports whether the peer of c has announced any.
+func (p *peerPace) hasAudience(c *Conn) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(c.link.audiences) > 0
+}
+
+// largestLocal returns the largest audience of this node.
+func (p *peerPace) largestLocal() (largest int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, size := range p.local {
+		largest = max(largest, size)
+	}
+	return largest
 }
 
 // forgetPeer is called when a link has closed.

@@ -132,10 +132,7 @@ func (l *links) requestConfirmations() (asked []peerWait) {
 	p := &l.pace
 	needsMarker := p.hasQoS0.Swap(false) && !l.e.storeFails() // a peer does not acknowledge QoS 0 messages
 	for _, c := range l.connected() {
-		p.mu.Lock()
-		hasAudience := len(c.link.audiences) > 0
-		p.mu.Unlock()
-		if !hasAudience {
+		if !p.hasAudience(c) {
 			continue
 		}
 		load := &c.link.load

@@ -85,13 +85,17 @@ func (b *Batch) watchReceivers(m *Message, en *topicEntry) {
 		check(d.s)
 	}
 	for _, g := range groups {
-		g.node.mu.Lock()
-		members := slices.Clone(g.members[:min(len(g.members), maxShareScan)])
-		g.node.mu.Unlock()
-		for _, x := range members {
+		for _, x := range g.firstMembers(maxShareScan) {
 			check(x.s)
 		}
 	}
+}
+
+// firstMembers returns a copy of up to n members.
+func (g *shareGroup) firstMembers(n int) members {
+	g.node.mu.Lock()
+	defer g.node.mu.Unlock()
+	return slices.Clone(g.members[:min(len(g.members), n)])
 }
 
 // setRoom has the peers told of room. It is rounded down to a power of two, so that it rarely changes.
@@ -138,21 +142,24 @@ func (l *links) announceRefusals() (unfinished bool) {
 	now := announced{refusingRoutes(r.ask(b)), r.room.Load()}
 	l.sending.Lock()
 	defer l.sending.Unlock()
-	l.mu.Lock()
-	conns := l.conns
-	l.mu.Unlock()
-	for _, c := range conns {
+	for _, c := range l.connected() {
 		if c.link.routes.HasBegun() {
 			c.sendRequest(b, now.changesSince(c.link.told), routesync.Request{})
 			c.link.told = now
 		}
 	}
+	r.planNext(began+10*(l.e.time()-began), now.room > 0)
+	return false
+}
+
+// planNext sets when the watched sessions are asked again, unless there is nothing to announce or withdraw.
+func (r *refusals) planNext(at int64, hasAnnouncedRoom bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.dueAt.Store(0); len(r.watched) > 0 || now.room > 0 {
-		r.dueAt.Store(began + 10*(l.e.time()-began))
+	r.dueAt.Store(0)
+	if len(r.watched) > 0 || hasAnnouncedRoom {
+		r.dueAt.Store(at)
 	}
-	return false
 }
 
 // ask returns the watched sessions that still refuse messages, and forgets the others.
@@ -182,8 +189,7 @@ func refusingRoutes(answers map[*Session]refusal) map[string]refusal {
 		if answer == accepting {
 			continue
 		}
-		s.subMu.Lock()
-		for _, u := range s.activeSubs() {
+		for u := range s.eachActiveSub {
 			name := Subscription{Filter: u.Filter, Share: u.Share}.Name()
 			if u.node == nil || u.QoS == 0 || !crosses(u.Filter) {
 				continue
@@ -197,24 +203,23 @@ func refusingRoutes(answers map[*Session]refusal) map[string]refusal {
 			} else if answer == refusing && (u.group == nil || u.group.strategy.Load().keepsOrder()) { // no other member could take its messages
 				routes[name], seen[name] = refusing, true
 			} else if !seen[name] {
-				if seen[name] = true; u.leastRefusal(answers) != accepting {
-					routes[name] = u.leastRefusal(answers)
+				if seen[name] = true; u.node.leastRefusal(u, answers) != accepting {
+					routes[name] = u.node.leastRefusal(u, answers)
 				}
 			}
 		}
-		s.subMu.Unlock()
 	}
 	return routes
 }
 
 // leastRefusal returns the most accepting answer among the local subscribers behind the route of u.
-func (u *sub) leastRefusal(answers map[*Session]refusal) refusal {
-	u.node.mu.Lock()
-	defer u.node.mu.Unlock()
-	list, least := u.node.subs(), refusing
+func (n *filterNode) leastRefusal(u *sub, answers map[*Session]refusal) refusal {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	list, least := n.subs(), refusing
 	if u.group != nil {
 		list = u.group.members
-	} else if u.node.wide != nil {
+	} else if n.wide != nil {
 		return accepting
 	}
 	for _, x := range list {
@@ -255,17 +260,23 @@ func (a announced) changesSince(old announced) (names []string) {
 func (c *Conn) handleRefusal(name string) bool {
 	l := &c.l.e.links
 	if room, ok := linkproto.ParseRoom(name); ok {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		c.link.room = room
-		l.updateRoom()
+		l.setRoom(c, room)
 		return true
 	}
 	route, answer, ok := linkproto.ParseRefusal(name)
 	if ok {
-		c.session.changeRefusals(func(p *peerRefusals) { p.set(route, min(refusal(answer), refusing)) })
+		p := &c.session.link.refusals
+		p.change(&l.refusals.peers, func() { p.set(route, min(refusal(answer), refusing)) })
 	}
 	return ok
+}
+
+// setRoom records the room that the peer of c has announced.
+func (l *links) setRoom(c *Conn, room int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c.link.room = room
+	l.updateRoom()
 }
 
 // updateRoom recomputes peerRoom. l.mu is held.
@@ -279,22 +290,21 @@ func (l *links) updateRoom() {
 	l.refusals.peerRoom.Store(least)
 }
 
-// changeRefusals changes the refusing routes of the link session s.
-func (s *Session) changeRefusals(change func(*peerRefusals)) {
-	p := &s.link.refusals
+// change calls edit, and updates the number of peers that have refusing routes.
+func (p *peerRefusals) change(peers *atomic.Int32, edit func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.routes == nil {
 		p.routes = map[string]refusal{}
 	}
 	before := min(len(p.routes), 1)
-	change(p)
-	s.e.links.refusals.peers.Add(int32(min(len(p.routes), 1) - before))
+	edit()
+	peers.Add(int32(min(len(p.routes), 1) - before))
 }
 
-// forgetRefusals is for a link that has a new connection, on which the peer announces everything again, or that has ended.
-func (s *Session) forgetRefusals() {
-	s.changeRefusals(func(p *peerRefusals) {
+// forget is for a link that has a new connection, on which the peer announces everything again, or that has ended.
+func (p *peerRefusals) forget(peers *atomic.Int32) {
+	p.change(peers, func() {
 		for route := range p.routes {
 			p.set(route, accepting)
 		}
@@ -314,13 +324,12 @@ func (s *Session) refusalOfLink(b *Batch, topic, group string, size int) (refusa
 	if r, l := s.refusalOfQueue(topic, size); r != accepting {
 		return r, l
 	}
-	return s.refusalOfPeer(b, topic, group), limitPeer
+	return s.link.refusals.answer(b, s, topic, group), limitPeer
 }
 
-// refusalOfPeer returns the answer of the peer of the link session s to a message for the share group with the given route, or else
+// answer returns the answer of the peer of the link session s to a message for the share group with the given route, or else
 // for its ordinary subscribers of a topic.
-func (s *Session) refusalOfPeer(b *Batch, topic, group string) refusal {
-	p := &s.link.refusals
+func (p *peerRefusals) answer(b *Batch, s *Session, topic, group string) refusal {
 	p.mu.RLock()
 	worst, none := p.routes[group], len(p.routes) == 0
 	p.mu.RUnlock()
@@ -350,6 +359,6 @@ func (s *Session) refusalOfPeer(b *Batch, topic, group string) refusal {
 func (b *Batch) refusalOfLinks(m *Message, en *topicEntry) bool {
 	b.route(en)
 	return m.QoS > 0 && slices.ContainsFunc(en.links, func(d delivery) bool {
-		return d.s.link.full.Load() || d.s.refusalOfPeer(b, m.Topic, "") == refusing
+		return d.s.link.full.Load() || d.s.link.refusals.answer(b, d.s, m.Topic, "") == refusing
 	})
 }

@@ -23,11 +23,16 @@ const relayPageBytes = 16 << 10
 func (c *Conn) askRoutes(b *Batch, id, after string) {
 	var sum digest.Set
 	if s := b.e.links.sessionOf(id); s != nil {
-		s.subMu.Lock()
-		sum = s.link.routes.sum
-		s.subMu.Unlock()
+		sum = s.routesSum()
 	}
 	c.sendSync(b, syncAskRoutes, []byte(id+"\x00"+linkproto.RoutesEqual(sum)+"\x00"+after))
+}
+
+// routesSum returns the checksum of the routes of the link session s.
+func (s *Session) routesSum() digest.Set {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	return s.link.routes.sum
 }
 
 // handleAskRoutes answers askRoutes.
@@ -38,19 +43,26 @@ func (c *Conn) handleAskRoutes(b *Batch, body []byte) Next {
 	}
 	page := []byte(fields[0])
 	if s := b.e.links.sessionOf(fields[0]); s != nil {
-		s.subMu.Lock()
-		if linkproto.RoutesEqual(s.link.routes.sum) != fields[1] {
-			for _, name := range s.routesAfter(fields[2], routesync.MaxRoutesPerRequest) {
-				page = append(append(page, 0), name...)
-				if len(page) >= relayPageBytes {
-					break
-				}
-			}
-		}
-		s.subMu.Unlock()
+		page = s.appendRoutePage(page, fields[1], fields[2])
 	}
 	c.sendSync(b, syncRoutes, page)
 	return ReadOn
+}
+
+// appendRoutePage appends the routes of the link session s that follow the route after, unless all its routes have the given checksum.
+func (s *Session) appendRoutePage(page []byte, checksum, after string) []byte {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	if linkproto.RoutesEqual(s.link.routes.sum) == checksum {
+		return page
+	}
+	for _, name := range s.routesAfter(after, routesync.MaxRoutesPerRequest) {
+		page = append(append(page, 0), name...)
+		if len(page) >= relayPageBytes {
+			break
+		}
+	}
+	return page
 }
 
 // handleRelayedRoutes stores a page of routes, and asks for the next one.

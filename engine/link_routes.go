@@ -31,9 +31,8 @@ func (l *links) noteRoute(u *sub, exists bool) {
 // hasVolatileRoutes reports whether s is a clean session, whose routes need not survive the restart of another node.
 func (s *Session) hasVolatileRoutes() bool { return s.kind.has(isClient) && s.persisted.Load() == nil }
 
-// noteRoutes starts recording route changes.
-func (l *links) noteRoutes() {
-	r := &l.e.router
+// recordChanges gives l the present routes, and has it record their changes from now on.
+func (r *router) recordChanges(l *links) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if l.on.Load() {
@@ -130,12 +129,7 @@ func (n routeNode) HasRoute(name string, isFilter bool) bool {
 	return n.b.e.router.hasRoute(name)
 }
 
-func (n routeNode) IsReady(p *routesync.Peer) bool {
-	c := connOfRoutes(p)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.ready
-}
+func (n routeNode) IsReady(p *routesync.Peer) bool { return connOfRoutes(p).isReady() }
 
 func (n routeNode) Send(p *routesync.Peer, id uint16, names []string, exists bool, state any) {
 	c := connOfRoutes(p)
@@ -175,21 +169,26 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 	if answer.CameUp {
 		b.e.moves.cutsPending.Store(true)
 		b.probeStubs(c.session)
-		c.requestIntakeMarker(b)
+		b.e.links.requestIntakeMarker(b, c)
 	}
 	if answer.AskParts != nil {
 		c.sendSync(b, syncAskParts, answer.AskParts)
 	}
 	switch tag := answer.Tag.(type) {
 	case *confirmation:
-		l.mu.Lock()
-		k.confirmed.note(tag, codes)
-		l.mu.Unlock()
+		l.noteConfirmed(c, tag, codes)
 	case leafSumsPace:
 		k.retained.SendLeafSums(retainedNode{c, b})
 	}
 	b.e.Progress()
 	return ReadOn
+}
+
+// noteConfirmed records the answer of the peer of c to the request of a guest.
+func (l *links) noteConfirmed(c *Conn, q *confirmation, codes []packet.ReasonCode) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c.link.confirmed.note(q, codes)
 }
 
 // handleRouteControl handles a reserved name in an UNSUBSCRIBE from the peer: a cut request, the start or end of a
@@ -205,7 +204,7 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 	if code, handled := c.handleConfirmation(b, name); handled {
 		return code, true
 	}
-	if c.handleRefusal(name) || c.handleUsage(name) || c.handleAudience(name) {
+	if c.handleRefusal(name) || b.e.links.handleUsage(c, name) || c.handleAudience(name) {
 		return packet.Success, true
 	}
 	if ids, ok := linkproto.ParseInFlight(name); ok {
@@ -216,7 +215,6 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 		c.handleChecksumAtGuest(b, name)
 		return packet.Success, true
 	}
-	s := c.session
 	switch differing, begins := linkproto.ParseRoutesBegin(name); {
 	case begins:
 		c.handleRoutesBegin(differing)
@@ -225,10 +223,7 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 	case name == linkproto.RoutesEnd:
 		c.handleRoutesEnd(b)
 	default:
-		s.subMu.Lock()
-		equal := name == linkproto.RoutesEqual(s.link.routes.sum)
-		b.stage(s.link.routes.staged)
-		s.subMu.Unlock()
+		equal := c.session.confirmRoutes(b, name)
 		if count, ok := linkproto.ParseRoutesEqual(name); ok {
 			c.link.catchUp.Expected.Store(count)
 		}
@@ -238,6 +233,14 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 		c.link.catchUp.HasRoutes.Store(true)
 	}
 	return packet.Success, true
+}
+
+// confirmRoutes reports whether the routes of the link session s have a checksum. It makes the reply wait until they are stored.
+func (s *Session) confirmRoutes(b *Batch, checksum string) bool {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	b.stage(s.link.routes.staged)
+	return checksum == linkproto.RoutesEqual(s.link.routes.sum)
 }
 
 // unsubscribeLink handles one filter of an UNSUBSCRIBE from the peer.

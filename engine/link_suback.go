@@ -29,8 +29,13 @@ func (l *links) require(u *sub, existed bool) uint64 {
 	if at == nil {
 		return 0
 	}
-	u.node.mu.Lock()
-	defer u.node.mu.Unlock()
+	return u.node.require(l, u, existed, at)
+}
+
+// require is links.require for a subscription of n. at is the mark of its route.
+func (n *filterNode) require(l *links, u *sub, existed bool, at *routesync.Mark) uint64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	bestEffort := u.QoS == 0 && l.cutOff.Load()
 	return l.routes.Require(routesync.Subscription{Route: u.name, IsGroup: u.group != nil, Existed: existed, BestEffort: bestEffort}, at)
 }
@@ -57,9 +62,14 @@ func (l *links) refusesRoute(u *sub) bool {
 	if node == nil || u.Share != "" {
 		return true
 	}
-	node.mu.Lock()
-	defer node.mu.Unlock()
-	return !l.routes.IsConfirmed(node.required)
+	return !node.isConfirmed(&l.routes)
+}
+
+// isConfirmed reports whether the peers have acknowledged the route of n.
+func (n *filterNode) isConfirmed(routes *routesync.Table) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return routes.IsConfirmed(n.required)
 }
 
 // tickSubacks updates the nodes that SUBACKs wait for, and refuses subscriptions while one of them makes no progress. e.stepping is

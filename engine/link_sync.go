@@ -38,7 +38,7 @@ func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
 	case syncAskCopy:
 		return c.handleAskCopy(b, body)
 	case syncCopy:
-		return c.handleCopy(b, body)
+		return b.e.links.handleCopy(b, c, body)
 	case syncCopying:
 		c.link.catchUp.NoteProgress(b.now)
 		return ReadOn

@@ -40,7 +40,7 @@ func (s *Session) routeOf(filter string) sub {
 }
 
 // routeCount returns the number of routes of the link session s.
-func (s *Session) routeCount() int { return int(s.subs.len.Load()) + int(s.link.routes.count.Load()) }
+func (s *Session) routeCount() int { return s.subCount() + int(s.link.routes.count.Load()) }
 
 // addRoute adds and stages a route of the link session s, unless it exists. x comes from routeSubscription.
 func (s *Session) addRoute(b *Batch, x Subscription) packet.ReasonCode {
@@ -105,7 +105,7 @@ func (s *Session) cutRoute(b *Batch, name string) {
 	}
 	s.subMu.Unlock()
 	if !removed {
-		b.e.cutSub(b, s, name)
+		s.cutSub(b, name)
 	}
 }
 
@@ -145,7 +145,7 @@ func (s *Session) eachFilter(f func(some []string) bool) {
 	}
 }
 
-// dropRoutes is Engine.dropSubs for the filters of the closed link session s.
+// dropRoutes is dropSubs for the filters of the closed link session s.
 func (s *Session) dropRoutes() {
 	drop := func() {
 		s.eachFilter(func(some []string) bool {

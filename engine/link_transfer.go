@@ -18,15 +18,19 @@ const (
 func (c *Conn) handleAskParts(b *Batch, body []byte) Next {
 	c.link.catchUp.HasRoutes.Store(false)
 	c.link.catchUp.NoteProgress(b.now)
-	s := c.session
-	s.subMu.Lock()
-	sums, err := routesync.AnswerParts(body, &s.link.routes.parts, s.link.routes.count.Load() == 0)
-	s.subMu.Unlock()
+	sums, err := c.session.answerParts(body)
 	if err != nil {
 		return c.fail(b, packet.ProtocolError)
 	}
 	c.sendSync(b, syncParts, sums)
 	return ReadOn
+}
+
+// answerParts returns the checksums of those parts of the routes of the link session s that a request names.
+func (s *Session) answerParts(request []byte) ([]byte, error) {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	return routesync.AnswerParts(request, &s.link.routes.parts, s.link.routes.count.Load() == 0)
 }
 
 // handleParts compares the peer's checksums with this node's, and continues the transfer.
@@ -55,10 +59,15 @@ func (c *Conn) handleRoutesBegin(differing digest.Selection) {
 		}
 		return true
 	})
+	s.doubtGroups(c)
+}
+
+// doubtGroups notes that the peer of c has to send its share groups again too.
+func (s *Session) doubtGroups(c *Conn) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	for _, u := range s.subs.all() {
-		k.unconfirmed[u.name] = struct{}{}
+		c.link.unconfirmed[u.name] = struct{}{}
 	}
 	c.noteRouteSettled("")
 }

@@ -105,11 +105,7 @@ func (t *tenant) ownUsage(e *Engine, elapsed int64) (u quotaUsage, retained int6
 		u[quotaStorage], u[usageFixed], u[usageMoved], u[usageMeasured], retained = s.Size, s.Fixed, s.Moved, 1, s.Retained
 		u[usageClean] = s.Clean
 	}
-	e.sessions.mu.RLock()
-	for _, q := range [...]quota{quotaConnections, quotaSessions, quotaSubscriptions} {
-		u[q] = e.sessions.sum(quotaDims[q], t.prefix)
-	}
-	e.sessions.mu.RUnlock()
+	u[quotaConnections], u[quotaSessions], u[quotaSubscriptions] = e.sessions.usageOf(t)
 	if in := t.messagesIn.Load(); t.definition.Load().PublishLimit.Limited() {
 		u[quotaPublish] = int64(float64(in-t.reportedIn) * rateScale * float64(time.Second) / float64(max(elapsed, usageInterval)))
 		t.reportedIn = in
@@ -171,13 +167,12 @@ func (l *links) sendUsage(conns []*Conn, own map[string]quotaUsage) {
 	}
 }
 
-// handleUsage handles a report of the peer. It returns false if name is none.
-func (c *Conn) handleUsage(name string) bool {
+// handleUsage handles a report of the peer of c. It returns false if name is none.
+func (l *links) handleUsage(c *Conn, name string) bool {
 	tenant, values, ok := linkproto.ParseUsage(name)
 	if !ok {
 		return false
 	}
-	l := &c.l.e.links
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.link.usage == nil {

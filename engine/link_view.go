@@ -92,7 +92,7 @@ func (l *links) tickWaits(now int64) {
 	}
 	v := l.view()
 	if len(v.Peers) > 0 && !l.on.Load() {
-		l.noteRoutes()
+		l.e.router.recordChanges(l)
 	}
 	l.cutOff.Store(v.CutOff)
 	l.holdFor.Store(int64(v.HoldFor))

@@ -88,9 +88,10 @@ type Listener struct {
 	removed  atomic.Bool
 	eviction atomic.Pointer[ending] // set by Close
 
-	mu          sync.Mutex
-	shutdown    map[string]int64
-	rate        tokenbucket.Bucket // enforces MaxConnRate
+	mu       sync.Mutex
+	shutdown map[string]int64
+	rate     tokenbucket.Bucket // enforces MaxConnRate
+
 	missingName missingNameLog
 }
 
@@ -112,7 +113,11 @@ func (e *Engine) AddListener(o ListenerOptions) (*Listener, error) {
 // Reopen undoes [Listener.Remove], and replaces the options. The clients that have stayed count toward the listener's limits. Its
 // errors are those of [Engine.AddListener].
 func (l *Listener) Reopen(o ListenerOptions) error {
-	t := &l.e.listeners
+	return l.e.listeners.add(l, o)
+}
+
+// add gives l its options and registers it, unless its name is in use or an option is invalid.
+func (t *listenerTable) add(l *Listener, o ListenerOptions) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	key := listenerKey{o.Protocol, o.Name}
@@ -140,16 +145,20 @@ type listenerTable struct {
 
 // Listener returns the listener with a protocol and a name, or nil.
 func (e *Engine) Listener(protocol, name string) *Listener {
-	e.listeners.mu.Lock()
-	defer e.listeners.mu.Unlock()
-	return e.listeners.m[listenerKey{protocol, name}]
+	return e.listeners.get(listenerKey{protocol, name})
 }
 
-// hasListener reports whether the options of any listener match. The table's lock is a leaf.
-func (e *Engine) hasListener(matches func(*ListenerOptions) bool) bool {
-	e.listeners.mu.Lock()
-	defer e.listeners.mu.Unlock()
-	for _, l := range e.listeners.m {
+func (t *listenerTable) get(key listenerKey) *Listener {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.m[key]
+}
+
+// has reports whether the options of any listener match.
+func (t *listenerTable) has(matches func(*ListenerOptions) bool) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, l := range t.m {
 		if matches(&l.opts.Load().ListenerOptions) {
 			return true
 		}
@@ -162,7 +171,7 @@ func (l *Listener) set(o ListenerOptions) error {
 	if o.Zone == "" {
 		o.Zone = DefaultZoneName
 	}
-	z := l.e.zoneRef(o.Zone)
+	z := l.e.zones.get(o.Zone)
 	switch {
 	case z == nil:
 		return fmt.Errorf("listener %s %s: %w: zone %q does not exist", o.Protocol, o.Name, ErrBadSetting, o.Zone)
@@ -182,8 +191,12 @@ func (l *Listener) set(o ListenerOptions) error {
 // Remove unregisters the listener and makes it refuse new connections. Existing connections stay open.
 func (l *Listener) Remove() {
 	l.removed.Store(true)
+	l.e.listeners.remove(l)
+}
+
+// remove unregisters l, unless another listener has its name by now.
+func (t *listenerTable) remove(l *Listener) {
 	o := l.options()
-	t := &l.e.listeners
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if key := (listenerKey{o.Protocol, o.Name}); t.m[key] == l {
@@ -320,9 +333,7 @@ func (l *Listener) mountpoint(z *Zone) string {
 
 // Listeners describes all listeners, sorted by protocol, address and name.
 func (e *Engine) Listeners() []ListenerInfo {
-	e.listeners.mu.Lock()
-	all := slices.Collect(maps.Values(e.listeners.m))
-	e.listeners.mu.Unlock()
+	all := e.listeners.all()
 	infos := make([]ListenerInfo, len(all))
 	for i, l := range all {
 		infos[i] = l.Info()
@@ -337,4 +348,10 @@ func (e *Engine) Listeners() []ListenerInfo {
 		return strings.Compare(a.Name, b.Name)
 	})
 	return infos
+}
+
+func (t *listenerTable) all() []*Listener {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Values(t.m))
 }

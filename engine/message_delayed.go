@@ -24,6 +24,8 @@ type DelayedOptions struct {
 
 // delayed holds the messages that are scheduled for later publication. They are persisted like retained messages.
 type delayed struct {
+	e *Engine
+
 	options atomic.Pointer[DelayedOptions] // nil if disabled; waiting messages are then kept
 	next    atomic.Int64                   // the instant at which the first message is due, or 0
 	target  atomic.Pointer[string]         // the node that takes over the messages during a drain, or nil
@@ -95,10 +97,25 @@ func (e *Engine) DisableDelayed() { e.delayed.options.Store(nil) }
 // Delayed returns the number of waiting delayed messages, and the number rejected at a limit since the engine was
 // created.
 func (e *Engine) Delayed() (waiting int, refused int64) {
-	d := &e.delayed
+	status := e.delayed.status()
+	return status.waiting, status.refused
+}
+
+// delayedStatus has the counts of the delayed messages at one moment.
+type delayedStatus struct {
+	waiting, most int
+	publishing    int // 1 while a message has left the queue, but not yet the store
+	refused       int64
+}
+
+func (d *delayed) status() delayedStatus {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.count(), d.refused
+	status := delayedStatus{waiting: d.count(), most: d.most, refused: d.refused}
+	if d.publishing != nil {
+		status.publishing = 1
+	}
+	return status
 }
 
 // Delay schedules a copy of m for publication on the topic name at the time due. It is meant for a Publish hook, which
@@ -152,7 +169,7 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 	publisher, added := d.takePublisher(m), false
 	publisher.withSession(func(session uint64) {
 		var at Position
-		if at, added = e.addDelayed(x, o, session, publisher.id); added {
+		if at, added = e.delayed.add(x, o, session, publisher.id); added {
 			message.StateOf(m).Staged = at
 		}
 	})
@@ -203,10 +220,10 @@ func (d *delayed) takePublisher(m *Message) qos2Packet {
 	return publisher
 }
 
-// addDelayed stages x and schedules it, unless that would exceed the limits in o. If session is not 0, the record that completes x
+// add stages x and schedules it, unless that would exceed the limits in o. If session is not 0, the record that completes x
 // also gives that session the packet identifier id.
-func (e *Engine) addDelayed(x delayedMessage, o *DelayedOptions, session uint64, id uint16) (at Position, ok bool) {
-	d, du := &e.delayed, &e.durable
+func (d *delayed) add(x delayedMessage, o *DelayedOptions, session uint64, id uint16) (at Position, ok bool) {
+	e, du := d.e, &d.e.durable
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	total, _, _ := d.ledger.of(x.owner())
@@ -263,9 +280,9 @@ func (d *delayed) updateNext() {
 	}
 }
 
-// runDelayed publishes the delayed messages that are due, unless a lane is still doing so.
-func (e *Engine) runDelayed(now int64) {
-	d := &e.delayed
+// run publishes the delayed messages that are due, unless a lane is still doing so.
+func (d *delayed) run(now int64) {
+	e := d.e
 	if !d.turn.TryLock() {
 		return
 	}
@@ -278,15 +295,15 @@ func (e *Engine) runDelayed(now int64) {
 	}
 	b := e.borrowBatch()
 	defer b.release()
-	b.publishDelayed(now)
+	d.publishDue(b, now)
 }
 
 // delayedPerFlush is the number of delayed messages after which their output is written.
 const delayedPerFlush = 1000
 
-// publishDelayed publishes the messages that are due at now. It releases delayed.turn, or passes it to the lane.
-func (b *Batch) publishDelayed(now int64) {
-	e, d := b.e, &b.e.delayed
+// publishDue publishes the messages that are due at now. It releases d.turn, or passes it to the lane.
+func (d *delayed) publishDue(b *Batch, now int64) {
+	e := d.e
 	where := publishNow
 	for n := 1; d.options.Load() != nil && !e.durable.isOverrun() && !e.closing.Load() && e.cluster.mayUseDelayed(); n++ {
 		isAhead := e.links.pace.isAhead() // one value for both steps, so that no message overtakes a paced one
@@ -313,21 +330,21 @@ func (b *Batch) publishDelayed(now int64) {
 				e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, loglimit.Key, suppressed)
 			}
 		}
-		e.endDelayed(x)
+		d.end(x)
 		b.endReceipt(receipt)
 		if n%delayedPerFlush == 0 {
 			b.writeTouched()
 		}
 	}
-	if where != inLane || !b.postpone(inLane, func(b *Batch) { b.publishDelayed(now) }) {
+	if where != inLane || !b.postpone(inLane, func(b *Batch) { d.publishDue(b, now) }) {
 		d.turn.Unlock()
 	}
 }
 
-// endDelayed removes a popped message from the store. It is called after the message was published, so a crash in
+// end removes a popped message from the store. It is called after the message was published, so a crash in
 // between cannot lose the message.
-func (e *Engine) endDelayed(x delayedMessage) {
-	d, du := &e.delayed, &e.durable
+func (d *delayed) end(x delayedMessage) {
+	du := &d.e.durable
 	if du.store == nil {
 		return
 	}

@@ -38,11 +38,7 @@ func (e *Engine) DelayedMessages(q DelayedQuery, limit int) (rows []DelayedMessa
 	if err := q.check(); err != nil {
 		return nil, 0, err
 	}
-	d := &e.delayed
-	d.mu.Lock()
-	found := d.all()
-	d.mu.Unlock()
-	found = slices.DeleteFunc(found, func(x delayedMessage) bool { return !q.matches(x) })
+	found := slices.DeleteFunc(e.delayed.list(), func(x delayedMessage) bool { return !q.matches(x) })
 	total = len(found)
 	for heap.Init(&found); len(found) > 0 && len(rows) < limit; {
 		x := heap.Pop(&found).(delayedMessage)
@@ -51,21 +47,28 @@ func (e *Engine) DelayedMessages(q DelayedQuery, limit int) (rows []DelayedMessa
 	return rows, total, nil
 }
 
+// list returns the waiting messages in no order.
+func (d *delayed) list() delayedHeap {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.all()
+}
+
 // DeleteDelayed deletes the waiting messages that match q, waits until that is persisted, and returns their number. It also works
 // in a full store. The error is [ErrBadTopic], or says why the deletion may not survive a restart.
 func (e *Engine) DeleteDelayed(ctx context.Context, q DelayedQuery) (deleted int, err error) {
 	if err := q.check(); err != nil {
 		return 0, err
 	}
-	if deleted = e.deleteDelayed(q.matches); deleted == 0 || e.durable.store == nil {
+	if deleted = e.delayed.deleteIf(q.matches); deleted == 0 || e.durable.store == nil {
 		return deleted, nil
 	}
 	return deleted, e.await(ctx, e.durable.store.Staged())
 }
 
-// deleteDelayed stages the removal of the waiting messages for which unwanted returns true, and returns their number.
-func (e *Engine) deleteDelayed(unwanted func(delayedMessage) bool) int {
-	d, du := &e.delayed, &e.durable
+// deleteIf stages the removal of the waiting messages for which unwanted returns true, and returns their number.
+func (d *delayed) deleteIf(unwanted func(delayedMessage) bool) int {
+	du := &d.e.durable
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before := d.count()

@@ -74,13 +74,13 @@ func (b *Batch) droppedForAll(m *Message, reason string) {
 }
 
 // dropped counts a dropped delivery and records it for the hooks. The caller keeps its reference to m. s may be nil; see
-// recipientOf.
+// Session.asRecipient.
 func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 	if reason == dropWithheld {
 		b.withhold(s, m.Topic)
 		return
 	}
-	to := recipientOf(s, reason)
+	to := s.asRecipient(reason)
 	switch {
 	case reason != DropSessionEnded:
 		b.countDrops(reason, 1)
@@ -112,7 +112,7 @@ func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 
 // droppedUnread is Batch.dropped for n messages that are in pages. Only Hooks.Lost learns of them, without a topic.
 func (b *Batch) droppedUnread(s *Session, n int, reason string) {
-	to := recipientOf(s, reason)
+	to := s.asRecipient(reason)
 	if to.lost {
 		b.countLostMessages(n)
 	} else {

@@ -305,15 +305,15 @@ func (m *moves) requestCuts(b *Batch) {
 		}
 	}
 	m.mu.Unlock()
-	m.requestCutsFor(b, list)
+	m.e.links.requestCutsFor(b, list)
 }
 
 // requestCutsFor sends the outstanding cut requests of the given committed arrivals. A node is asked only after it has
 // acknowledged the session's routes, because it could not send direct messages otherwise.
-func (m *moves) requestCutsFor(b *Batch, list []*arrival) {
-	l := &m.e.links
+func (l *links) requestCutsFor(b *Batch, list []*arrival) {
+	m := &l.e.moves
 	if l.routes.IsPending() {
-		m.e.links.sendRoutes(b)
+		l.sendRoutes(b)
 	}
 	l.sending.Lock()
 	defer l.sending.Unlock()
@@ -351,19 +351,27 @@ func (m *moves) requestCutsFor(b *Batch, list []*arrival) {
 
 // resetCutRequests makes requestCuts ask peer again, because requests may have been lost with its connection.
 func (m *moves) resetCutRequests(peer string) {
-	m.e.links.sending.Lock()
-	m.mu.Lock()
-	for _, s := range m.arriving {
-		if mv := s.moving.Load(); mv != nil && mv.in != nil {
-			mv.in.cutsRequested &^= mv.in.bitOf(peer)
+	var pending bool
+	m.e.links.betweenRequests(func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		for _, s := range m.arriving {
+			if mv := s.moving.Load(); mv != nil && mv.in != nil {
+				mv.in.cutsRequested &^= mv.in.bitOf(peer)
+			}
 		}
-	}
-	pending := len(m.arriving) > 0
-	m.mu.Unlock()
-	m.e.links.sending.Unlock()
+		pending = len(m.arriving) > 0
+	})
 	if pending {
 		m.cutsPending.Store(true)
 	}
+}
+
+// betweenRequests calls f while no request is being sent on any link.
+func (l *links) betweenRequests(f func()) {
+	l.sending.Lock()
+	defer l.sending.Unlock()
+	f()
 }
 
 // minOldHomeWait is the minimum time for which held-back deliveries wait for an old home that is down. After that they
@@ -398,12 +406,10 @@ func (m *moves) tick(now int64) {
 	if len(list) == 0 {
 		return
 	}
-	e.links.mu.Lock()
 	up := map[string]bool{}
-	for _, c := range e.links.conns {
+	for _, c := range e.links.connected() {
 		up[c.link.peer] = true
 	}
-	e.links.mu.Unlock()
 	m.mu.Lock()
 	lastForwarded := maps.Clone(m.lastForwarded)
 	m.mu.Unlock()
@@ -611,7 +617,12 @@ func (m *moves) nodes(self string) []string {
 // pages are still being handed over counts as a further stub.
 func (e *Engine) Moves() (arrivals, stubs int) {
 	handedOver := e.pager.unfinished()
-	e.moves.mu.Lock()
-	defer e.moves.mu.Unlock()
-	return len(e.moves.arriving), len(e.moves.stubs) + handedOver
+	arrivals, stubs = e.moves.count()
+	return arrivals, stubs + handedOver
+}
+
+func (m *moves) count() (arrivals, stubs int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.arriving), len(m.stubs)
 }

@@ -49,7 +49,7 @@ func (m *moves) handleProgressReport(b *Batch, k *fanout, d *linkproto.Transfer,
 		})
 		progressed = append(progressed, s)
 	}
-	k.closePublication(b, from)
+	from.closePublication(b, k)
 	k.end()
 	// advanceArrival stages records of its own, so it runs after the publication has been closed.
 	for _, s := range progressed {
@@ -72,13 +72,13 @@ func (m *moves) handleForwardedDelivery(b *Batch, k *fanout, d *linkproto.Transf
 	if d.Name != "" && (d.Kind == linkproto.Queued || d.Kind == linkproto.Sent && d.QoS < 2) { // [MQTT-4.8.2-5]
 		k.crossed, k.count, k.generation = true, true, m.e.router.generation.Load()
 		g := m.e.router.groupNamed(d.Name)
-		if g != nil && (b.deliverShared(k, g, memberFilter{noStubs: true}) || m.mayAskStub(k.m, b.now) && b.deliverShared(k, g, memberFilter{})) {
+		if g != nil && (g.deliver(b, k, memberFilter{noStubs: true}) || m.mayAskStub(k.m, b.now) && g.deliver(b, k, memberFilter{})) {
 			b.counts[SharedRedelivered]++
 		} else {
 			b.unmatched(k.m, isSys(k.m.Topic))
 		}
 	}
-	k.closePublication(b, from)
+	from.closePublication(b, k)
 }
 
 // stubPasses counts how often this node has passed a share group's message to a stub after its member had left. The
@@ -150,15 +150,15 @@ func (s *Session) applyTransfer(q sessionEdit, k *fanout, d *linkproto.Transfer,
 	switch {
 	case d.QoS == 0 && k.m.Dup: // it does not wait for a commit, so the client may have got it before a crash
 		b.dropped(s, k.refMessage(), DropInterrupted)
-		k.closePublication(b, from)
+		from.closePublication(b, k)
 	case mv.out != nil: // the session has moved on, so s is now a stub itself
 		mv.out.forward(b, s, k, *d)
-		k.closePublication(b, from)
+		from.closePublication(b, k)
 	case s.isShareable(d):
-		s.acceptSharedTransfer(q, mv.in, k, d, group, from)
+		s.e.moves.shared.acceptTransfer(s, q, mv.in, k, d, group, from)
 	default:
 		q.appendTransfer(mv.in, k, d, group)
-		k.closePublication(b, from)
+		from.closePublication(b, k)
 	}
 	q.pump()
 	return true
@@ -203,7 +203,7 @@ func (m *moves) advanceArrival(b *Batch, s *Session) {
 	if mv.out != nil {
 		m.noteCutPassed(b, s, mv.out, 0)
 	} else {
-		m.e.router.updateMemberships(b, s) // other members can help with the queue that came along
+		s.updateMemberships(b) // other members can help with the queue that came along
 	}
 }
 

@@ -87,11 +87,16 @@ type TransferStats struct {
 
 // TransferStats returns the current statistics.
 func (e *Engine) TransferStats() TransferStats {
-	k := e.moves.budget()
+	stats := e.moves.budget().stats()
+	stats.Budget = e.moves.budgetSize()
+	return stats
+}
+
+func (k *moveBudget) stats() TransferStats {
 	k.settle()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return TransferStats{Bytes: k.used(), Peak: k.peak, Budget: e.moves.budgetSize()}
+	return TransferStats{Bytes: k.used(), Peak: k.peak}
 }
 
 func (m *moves) budget() *moveBudget {
@@ -282,20 +287,23 @@ func (m *moves) startPaging(ctx context.Context, jobs []*offerJob) {
 		return
 	}
 	_ = m.e.await(ctx, at) // QoS 2 messages that are not committed stay in memory, and are forwarded
-	p, k, round := &m.e.pager, m.budget(), uint64(0)
+	nextRound := sync.OnceValue(func() uint64 { return m.e.pager.forced.wanted.Add(1) })
 	for _, j := range long {
-		k.mu.Lock()
-		r := k.renew(j.session)
-		if r.round == 0 { // a repeated request waits for the same round, or new messages could keep the session here forever
-			if round == 0 {
-				round = p.forced.wanted.Add(1)
-			}
-			r.round, r.pagedBy = round, time.Now().Add(maxPagingWait)
-		}
-		j.round, j.pagedBy = r.round, r.pagedBy
-		k.mu.Unlock()
+		j.round, j.pagedBy = m.budget().awaitRound(j.session, nextRound)
 	}
-	p.pagingOut.start()
+	m.e.pager.pagingOut.start()
+}
+
+// awaitRound returns the round of the pager that the move of s waits for, and until when. A repeated request waits for the same round, or
+// new messages could keep the session here forever.
+func (k *moveBudget) awaitRound(s *Session, nextRound func() uint64) (round uint64, until time.Time) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r := k.renew(s)
+	if r.round == 0 {
+		r.round, r.pagedBy = nextRound(), time.Now().Add(maxPagingWait)
+	}
+	return r.round, r.pagedBy
 }
 
 // awaitPaging waits for the round that startPaging has begun for j. A queue that cannot be paged still moves.

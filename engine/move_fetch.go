@@ -257,11 +257,11 @@ func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveS
 	kind := kindOf(a.clientID)
 	in.base, in.lastForwardedSeq, in.ofStream = st.Seq+moveSeqGap+moveIDOffset, st.Seq, kind.has(hasOffsets)
 	in.resolving.Store(true)
-	if in.size = st.Size; a.adopt && st.Size > smallSession {
-		adoptions := &e.space.adoptions
-		adoptions.reserving.Lock()
-		defer adoptions.reserving.Unlock()
-		if !adoptions.fits(e, a.clientID, st.Size) {
+	in.size = st.Size
+	if a.adopt && st.Size > smallSession {
+		fits, release := e.space.adoptions.reserve(e, a.clientID, st.Size)
+		defer release()
+		if !fits {
 			return nil, packet.QuotaExceeded
 		}
 	}
@@ -284,7 +284,7 @@ func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveS
 	e.space.noteAdopted(e.links.sessionOf(in.from), int64(st.size()))
 	s, err := e.install(b, x, func() error {
 		if store := e.durable.store; store == nil || store.Err() != nil || e.closing.Load() || e.memoryPressure() == MemoryCritical ||
-			kind.has(isClient) && e.atSessionLimit() {
+			kind.has(isClient) && e.sessions.isAtLimit() {
 			return ErrQuota
 		}
 		return nil
@@ -361,7 +361,7 @@ func (m *moves) commitArrivals(from string, list []confirmedArrival) {
 		b.sendMarker(tokens, old)
 	}
 	m.unlockPublications()
-	m.requestCutsFor(b, arrivals)
+	m.e.links.requestCutsFor(b, arrivals)
 	if len(list) == 1 {
 		e.log.Info("session moved to this node", "clientid", list[0].s.clientID, "id", from)
 	} else {
@@ -443,16 +443,11 @@ func (m *moves) abandon(s *Session) {
 	e := m.e
 	b := e.borrowBatch()
 	defer b.release()
-	if !e.killIf(b, s, isOffline) {
+	if !e.sessions.killIf(b, s, isOffline) {
 		return
 	}
 	e.wheel.Stop(&s.timer)
-	s.subMu.Lock()
-	s.subState.set(subsClosed, true)
-	for _, u := range s.subs.all() {
-		e.dropSub(s, u)
-	}
-	s.subMu.Unlock()
+	s.closeSubs(func(*sub) bool { return true })
 	if mv := s.moving.Load(); mv != nil && mv.in != nil {
 		m.removeArrival(mv.in.token)
 	}

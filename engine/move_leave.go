@@ -289,7 +289,7 @@ func (e *Engine) CommitMoves(ctx context.Context, rs []MoveCommit) ([]MoveResult
 	e.moves.unlockPublications()
 	for _, s := range stubs {
 		e.wheel.Stop(&s.timer)
-		e.moves.pruneStub(b, s)
+		s.pruneStub(b)
 	}
 	b.release()
 	if len(stubs) == 0 {
@@ -492,24 +492,24 @@ func (out *departure) forwardDelivery(link sessionEdit, s *Session, p *slot, kin
 	}
 	out.forwardOn(link, s, k, transferOf(p, kind))
 	if p.Msg == nil {
-		k.closePublication(b, qos2Packet{})
+		qos2Packet{}.closePublication(b, k)
 	}
 	k.end()
 }
 
 // pruneStub removes the node-local and the replay subscriptions of a new or restored stub, because they receive nothing from other
 // nodes. The stub stays in its share groups as the last choice, for the nodes that do not know the new home yet.
-func (m *moves) pruneStub(b *Batch, s *Session) {
+func (s *Session) pruneStub(b *Batch) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	for _, u := range s.subs.all() {
 		if crosses(u.Filter) && u.reader == nil {
 			if u.group != nil {
-				m.e.router.markMoved(u)
+				s.e.router.markMoved(u)
 			}
 			continue
 		}
-		m.e.dropSub(s, u)
+		s.dropSub(u)
 		s.endSub(b, u)
 	}
 }
@@ -590,7 +590,7 @@ func (m *moves) endStub(b *Batch, s *Session) {
 		delete(m.arriving, mv.in.token)
 	}
 	m.mu.Unlock()
-	m.e.dropSubs(s)
+	s.dropSubs()
 	s.edit(b, func(q sessionEdit) {
 		if !q.hasEnded() {
 			q.dropHeldBack(func(*slot) bool { return true })

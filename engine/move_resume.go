@@ -36,7 +36,7 @@ func (m *moves) resume(b *Batch) {
 	for _, s := range stubs {
 		out := s.moving.Load().out
 		out.link = m.e.links.sessionOf(out.to)
-		m.pruneStub(b, s)
+		s.pruneStub(b)
 	}
 	b.cutDepartures(stubs)
 	for _, s := range stubs {

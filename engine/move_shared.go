@@ -22,11 +22,10 @@ func (s *Session) isShareable(d *linkproto.Transfer) bool {
 	return d.QoS > 0 && d.Kind != linkproto.Recorded && d.Name == "" && s.persisted.Load() != nil
 }
 
-// acceptSharedTransfer is appendTransfer for a message that other sessions may have too. It also closes the
+// acceptTransfer is appendTransfer for a message that other sessions may have too. It also closes the
 // publication.
-func (s *Session) acceptSharedTransfer(q sessionEdit, in *arrival, k *fanout, d *linkproto.Transfer, group *shareGroup, from qos2Packet) {
+func (t *sharedMessages) acceptTransfer(s *Session, q sessionEdit, in *arrival, k *fanout, d *linkproto.Transfer, group *shareGroup, from qos2Packet) {
 	b := q.b
-	t := &b.e.moves.shared
 	key := sharedKeyOf(k.m)
 	t.mu.Lock()
 	x := t.entries[key]
@@ -35,9 +34,9 @@ func (s *Session) acceptSharedTransfer(q sessionEdit, in *arrival, k *fanout, d 
 		t.mu.Unlock()
 		q.appendTransfer(in, k, d, group)
 		if isNew {
-			b.e.moves.rememberShared(b, key, k.ref)
+			t.remember(b, key, k.ref)
 		}
-		k.closePublication(b, from)
+		from.closePublication(b, k)
 		return
 	}
 	// The message's publication has ended, so it cannot make the delivery and the packet identifier one step. A receipt
@@ -50,14 +49,13 @@ func (s *Session) acceptSharedTransfer(q sessionEdit, in *arrival, k *fanout, d 
 	k.ref, k.stored, k.open = x.m.Ref(), true, false
 	q.appendTransfer(in, k, d, group)
 	t.mu.Unlock()
-	k.closePublication(b, from)
+	from.closePublication(b, k)
 	b.endReceipt(receipt)
 }
 
-// rememberShared remembers a message whose publication is open. At the limit it replaces a random message, because the sessions of
+// remember remembers a message whose publication is open. At the limit it replaces a random message, because the sessions of
 // a fleet repeat the same sequence, which would defeat replacing the oldest.
-func (m *moves) rememberShared(b *Batch, key sharedKey, forwarded *refMessage) {
-	t := &m.shared
+func (t *sharedMessages) remember(b *Batch, key sharedKey, forwarded *refMessage) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.entries[key] != nil {
@@ -67,7 +65,7 @@ func (m *moves) rememberShared(b *Batch, key sharedKey, forwarded *refMessage) {
 		if len(t.entries) < maxSharedMessages {
 			break
 		}
-		t.remove(&m.e.durable, key)
+		t.remove(&b.e.durable, key)
 	}
 	t.add(b, key, forwarded, true)
 }

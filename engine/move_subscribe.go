@@ -104,7 +104,7 @@ func (c *Conn) changeAfterCuts(b *Batch, change func(*Batch) Next) Next {
 // subscribeAfterCuts is changeAfterCuts for the rest of a SUBSCRIBE.
 func (c *Conn) subscribeAfterCuts(b *Batch, p packet.Subscribe, x subscribing) Next {
 	x.at.awaitsCuts = false
-	b.e.indexSubs(c.session)
+	b.e.sessions.indexSubs(c.session)
 	return c.changeAfterCuts(b, func(b *Batch) Next { return c.subscribeRest(b, &p, x) })
 }
 
@@ -123,8 +123,7 @@ func (e *Engine) AwaitArrival(ctx context.Context, id string) error {
 
 // announceOwedCuts tells the peer of c whether it owes a cut, if that has changed. It precedes the answer to each ping, because a
 // catch-up ends with such an answer.
-func (c *Conn) announceOwedCuts(b *Batch) {
-	l := &b.e.links
+func (l *links) announceOwedCuts(b *Batch, c *Conn) {
 	l.sending.Lock()
 	defer l.sending.Unlock()
 	if !c.link.routes.HasBegun() || b.e.moves.isCutOwed(c.link.peer) == c.link.toldCutsOwed {

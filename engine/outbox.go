@@ -89,12 +89,7 @@ func newOutbox(s *Session, zone *zoneRef, note string) *Outbox {
 
 // Outboxes returns all outboxes, including restored ones, sorted by name.
 func (e *Engine) Outboxes() (all []*Outbox) {
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	for _, s := range e.sessions.tree.Ascend(anyWeight, outboxPrefix) {
-		if s.outbox == nil {
-			break
-		}
+	for _, s := range e.sessions.list(kindOutbox, outboxPrefix) {
 		all = append(all, s.outbox)
 	}
 	return all
@@ -102,9 +97,7 @@ func (e *Engine) Outboxes() (all []*Outbox) {
 
 // FindOutbox returns the named outbox, or nil if it does not exist.
 func (e *Engine) FindOutbox(name string) *Outbox {
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	if s, exists := e.sessions.tree.Get(outboxPrefix + name); exists {
+	if s := e.sessions.get(outboxPrefix + name); s != nil {
 		return s.outbox
 	}
 	return nil
@@ -251,7 +244,7 @@ func (o *Outbox) put(m, cause *Message, transfer bool) error {
 	k := &b.fanout
 	k.begin(b, &b.msg, false)
 	defer k.end()
-	if !o.take(b, k, m.QoS) {
+	if !o.s.collect(b, k, m.QoS) {
 		return ErrClosed
 	}
 	if cause != nil {
@@ -282,15 +275,12 @@ func (o *Outbox) Collect(filters []string, retained bool) error {
 		}
 		wanted[x.Filter] = true
 	}
-	s.subMu.Lock()
-	all := s.subs.all()
-	s.subMu.Unlock()
-	for _, u := range all {
+	for _, u := range s.listSubs() {
 		if !wanted[u.name] {
-			e.cutSub(b, s, u.name)
+			s.cutSub(b, u.name)
 		}
 	}
-	e.feed(b, s)
+	s.feed(b)
 	return nil
 }
 

@@ -119,9 +119,9 @@ func (c *Conn) handleOutbox(b *Batch, p *packet.Publish, m *Message, name string
 	k.begin(b, m, false)
 	k.open, k.crossed = true, true
 	if !o.isDeclined(m.Topic, p.QoS) {
-		o.take(b, k, p.QoS)
+		o.s.collect(b, k, p.QoS)
 	}
-	k.closePublication(b, c.qos2Packet(p))
+	c.qos2Packet(p).closePublication(b, k)
 	k.end()
 	c.acknowledge(b, p, packet.Success, nil)
 	return ReadOn

@@ -76,7 +76,7 @@ func PageOutAll(e *Engine) {
 	w := e.pager.newWriter()
 	w.room = maxPageFile
 	for _, s := range e.pager.tracked() {
-		w.selectRuns(s)
+		s.selectRuns(w)
 	}
 	if err := w.write(e.ctx); err != nil {
 		panic(err)

@@ -65,7 +65,10 @@ func (s *Session) requestPage() {
 		return
 	}
 	s.pages.loading = true
-	p := &s.e.pager
+	s.e.pager.requestPage(s)
+}
+
+func (p *pager) requestPage(s *Session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.want(s)
@@ -340,12 +343,16 @@ func (l *pageLoad) finish(put, gone []*page) (foreign []slot) {
 	}
 	l.s.noteLoaded(l.loaded, l.b.stage(l.s.stagePages(&l.change, put, gone)))
 	l.endSharing()
-	p := &l.b.e.pager
-	p.grow(l.cost)
+	l.b.e.pager.notePagedIn(l.entries, l.cost)
+	return l.foreign
+}
+
+// notePagedIn counts n deliveries that have returned to memory, where they cost the given number of bytes.
+func (p *pager) notePagedIn(n int, cost int64) {
+	p.grow(cost)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.stats.PagedIn += int64(l.entries)
-	return l.foreign
+	p.stats.PagedIn += int64(n)
 }
 
 // recycle passes the buffers of l on to a later load.
@@ -469,7 +476,7 @@ func (s *Session) awaitsLoad(b *Batch) bool {
 		return false
 	}
 	b.wanted = max(b.wanted, s.pages.loadedAt)
-	b.listBlocked(s, d)
+	b.e.durable.listBlocked(b, s, d)
 	b.e.checkCommitted(s.pages.loadedAt)
 	return true
 }
@@ -656,18 +663,17 @@ func (s *Session) losePage(p *page, err error) {
 func (s *Session) losePages(unreadable func(*page) bool, err error) {
 	b := s.e.borrowBatch()
 	defer b.release()
-	s.e.sessions.mu.RLock()
-	s.mu.Lock()
-	n := s.discardPages(b, func(p *page) bool {
-		lost := unreadable(p)
-		if lost && s.stream != nil {
-			s.stream.noteLost(recordEdit{editOf(b, s)}, p.Last)
-		}
-		return lost
+	var n int
+	s.update(b, func(q recordEdit) {
+		n = s.discardPages(b, func(p *page) bool {
+			lost := unreadable(p)
+			if lost && s.stream != nil {
+				s.stream.noteLost(q, p.Last)
+			}
+			return lost
+		})
+		s.dropped += int64(n)
 	})
-	s.dropped += int64(n)
-	s.mu.Unlock()
-	s.e.sessions.mu.RUnlock()
 	if n > 0 {
 		s.e.pager.reportLoss(b, s.queueName(), int32(n), err)
 	}

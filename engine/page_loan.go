@@ -179,7 +179,11 @@ func (l *lender) finish(b *Batch, put []*page) {
 	for _, x := range l.pages {
 		x.Detach()
 	}
-	p := &b.e.pager
+	b.e.pager.stageLoan(b, l, put)
+}
+
+// stageLoan records that the pages of l are lent.
+func (p *pager) stageLoan(b *Batch, l *lender, put []*page) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	loan := p.addLoan(l.owner, l.out.to, l.pages)
@@ -202,15 +206,18 @@ func (m *moves) handleLentPages(b *Batch, token string, records []byte, from qos
 	}
 	if s := m.arrivingSession(token); s == nil || !s.takeLentPages(b, pages, from) {
 		o := &orphan{owner: e.durable.sessions.Add(1), pages: pages}
-		from.stageWith(b, func(c *PageChange) Position {
-			e.pager.mu.Lock()
-			defer e.pager.mu.Unlock()
-			c.Session = o.owner
-			defer e.pager.addOrphan(o)
-			return e.pager.stagePages(c, pages, nil)
-		})
+		from.stageWith(b, func(c *PageChange) Position { return e.pager.stageOrphan(c, o) })
 	}
 	return true
+}
+
+// stageOrphan stores the pages of o with the change c, and takes them over.
+func (p *pager) stageOrphan(c *PageChange, o *orphan) Position {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c.Session = o.owner
+	defer p.addOrphan(o)
+	return p.stagePages(c, o.pages, nil)
 }
 
 // takeLentPages adds borrowed pages to the queue of s. It returns false if s has ended.

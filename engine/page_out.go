@@ -155,12 +155,6 @@ func (p *pager) pageOut() (unfinished bool) {
 	defer p.e.Progress() // acknowledgments may be waiting for the round
 	defer p.rounds.Add(1)
 	defer func() { p.stuck.Store(unfinished) }()
-	type candidate struct {
-		s        *Session
-		number   uint64
-		cost     int64
-		longTail bool
-	}
 	wanted := p.forced.wanted.Load()
 	defer p.forced.done.Store(wanted)
 	isDue, isForced := p.isDue.Swap(false), wanted != p.forced.done.Load()
@@ -170,30 +164,18 @@ func (p *pager) pageOut() (unfinished bool) {
 		return false
 	}
 	tracked := p.tracked()
-	all := make([]candidate, 0, len(tracked))
+	all := make([]pageCandidate, 0, len(tracked))
 	var clean []*Session
 	for _, s := range tracked {
-		s.mu.Lock()
-		if s.persisted.Load() == nil && s.queue.Len() > 0 {
+		c := s.measureForPaging(isForced, isQuiet)
+		if c.isClean {
 			clean = append(clean, s)
-			s.mu.Unlock()
 			continue
 		}
-		c := candidate{s: s, number: s.pages.owner}
-		c.longTail = s.hasLongTail() || isForced && sessionView{s}.hasLongQueue()
-		if s.queue.Len() == 0 {
-			s.untrack()
-		} else if s.isConsuming() {
+		if c.isConsuming {
 			consumers++
 		}
-		s.eachRun(func(_ *queue.Lane, _ *page, _, _ int, cost int64) bool {
-			c.cost += cost
-			return true
-		})
-		short := c.cost < s.minPagedCost()
-		s.queue.TrimTails(isQuiet)
-		s.mu.Unlock()
-		if !short {
+		if !c.isShort {
 			all, total = append(all, c), total+c.cost
 		}
 	}
@@ -205,10 +187,10 @@ func (p *pager) pageOut() (unfinished bool) {
 		floor = 0
 	}
 	if total < budget/4 || isQuiet {
-		all, floor = slices.DeleteFunc(all, func(c candidate) bool { return !c.longTail }), 0
+		all, floor = slices.DeleteFunc(all, func(c pageCandidate) bool { return !c.longTail }), 0
 	}
 	// Queues of a similar size have the same order in each round, so a merge reads the earlier files sequentially.
-	slices.SortFunc(all, func(a, b candidate) int {
+	slices.SortFunc(all, func(a, b pageCandidate) int {
 		return cmp.Or(bits.Len64(uint64(b.cost))-bits.Len64(uint64(a.cost)), cmp.Compare(a.number, b.number))
 	})
 	keepSlots := p.slotsToKeep(len(all))
@@ -219,13 +201,13 @@ func (p *pager) pageOut() (unfinished bool) {
 		w, selected := p.newWriter(), int64(0)
 		w.keepSlots = keepSlots
 		for i := 0; i < len(all) && total-selected > floor && w.hasRoom(len(w.known) > 0); i++ {
-			cost, complete := w.selectRuns(all[i].s)
+			cost, complete := all[i].s.selectRuns(w)
 			selected += cost
 			if complete {
 				all[i].s = nil
 			}
 		}
-		all = slices.DeleteFunc(all, func(c candidate) bool { return c.s == nil })
+		all = slices.DeleteFunc(all, func(c pageCandidate) bool { return c.s == nil })
 		if err := w.write(p.e.ctx); err != nil {
 			p.fail("cannot move queued messages to disk", err)
 			return true
@@ -235,6 +217,41 @@ func (p *pager) pageOut() (unfinished bool) {
 		w.recycle()
 	}
 	return len(spilling) > 0 && p.spill(spilling, clean)
+}
+
+// A pageCandidate describes the queue of a session for one round of paging out.
+type pageCandidate struct {
+	s      *Session
+	number uint64
+	cost   int64 // of the deliveries that could be paged out
+
+	isClean     bool // it is not persisted, so it is spilled instead; the other fields are then unset
+	isConsuming bool
+	isShort     bool // a page would save too little
+	longTail    bool
+}
+
+// measureForPaging describes the queue of s. It also releases spare buffers, and has the pager forget an empty queue.
+func (s *Session) measureForPaging(isForced, isQuiet bool) pageCandidate {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.persisted.Load() == nil && s.queue.Len() > 0 {
+		return pageCandidate{isClean: true}
+	}
+	c := pageCandidate{s: s, number: s.pages.owner}
+	c.longTail = s.hasLongTail() || isForced && sessionView{s}.hasLongQueue()
+	if s.queue.Len() == 0 {
+		s.untrack()
+	} else {
+		c.isConsuming = s.isConsuming()
+	}
+	s.eachRun(func(_ *queue.Lane, _ *page, _, _ int, cost int64) bool {
+		c.cost += cost
+		return true
+	})
+	c.isShort = c.cost < s.minPagedCost()
+	s.queue.TrimTails(isQuiet)
+	return c
 }
 
 // slotsToKeep returns the size of the buffer that each queue of a round keeps. The queues of a broadcast fill up again at once, and new
@@ -354,7 +371,7 @@ func (w *pageWriter) takeRoom(p *slot, first bool) bool {
 }
 
 // selectRuns selects the deliveries of s that can be paged out. complete is false if the file has no room for all of them.
-func (w *pageWriter) selectRuns(s *Session) (selected int64, complete bool) {
+func (s *Session) selectRuns(w *pageWriter) (selected int64, complete bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	complete = true

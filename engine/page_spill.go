@@ -129,7 +129,7 @@ func (p *pager) spill(spilling, all []*Session) (unfinished bool) {
 		w := p.newWriter()
 		spilling = slices.DeleteFunc(spilling, func(s *Session) (complete bool) {
 			if w.hasRoom(len(w.known) > 0) {
-				_, complete = w.selectRuns(s)
+				_, complete = s.selectRuns(w)
 			}
 			return complete
 		})

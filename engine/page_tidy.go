@@ -35,11 +35,15 @@ func (s *Session) orphanPages(pages []*page) (dropped int) {
 			dropped += int(p.Count)
 		}
 	}
-	p := &s.e.pager
+	s.e.pager.takeOrphan(o)
+	return dropped
+}
+
+// takeOrphan takes over pages that are already stored.
+func (p *pager) takeOrphan(o *orphan) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.addOrphan(o)
-	return dropped
 }
 
 // addOrphan has o removed. p.mu is held.
@@ -266,7 +270,7 @@ func (w *pageWriter) rewrite(ctx context.Context, wanted func(*page) bool) error
 	w.size = 2 * maxPageSize // a page is not split, even if it was written with a larger budget
 	var files []queue.FileKey
 	for _, s := range w.tracked() {
-		files = w.selectPages(s, wanted, files)
+		files = s.selectPages(w, wanted, files)
 	}
 	slices.SortFunc(w.spans, func(a, b selectedSpan) int {
 		return cmp.Or(cmp.Compare(a.fromFile, b.fromFile), cmp.Compare(a.Pages[0].Offset, b.Pages[0].Offset), cmp.Compare(a.Pages[0].Oldest, b.Pages[0].Oldest))
@@ -275,7 +279,7 @@ func (w *pageWriter) rewrite(ctx context.Context, wanted func(*page) bool) error
 }
 
 // selectPages selects the wanted pages of s that are in the given files. It adds to those files while there is room.
-func (w *pageWriter) selectPages(s *Session, wanted func(*page) bool, files []queue.FileKey) []queue.FileKey {
+func (s *Session) selectPages(w *pageWriter, wanted func(*page) bool, files []queue.FileKey) []queue.FileKey {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for l := range s.queue.Lanes {
@@ -303,14 +307,8 @@ func (p *pager) restage(before Position) {
 	old := func(all []*page) []*page {
 		return slices.DeleteFunc(all, func(x *page) bool { return x.StoredAt > before })
 	}
-	var queued []*page
 	for _, s := range p.tracked() {
-		s.mu.Lock()
-		queued = slices.AppendSeq(queued[:0], s.queue.AllPages())
-		for some := range slices.Chunk(old(queued), maxPagesPerChange) {
-			s.stagePages(&PageChange{}, some, nil)
-		}
-		s.mu.Unlock()
+		s.restagePages(old)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -322,6 +320,15 @@ func (p *pager) restage(before Position) {
 	p.restageLoans(stage)
 	for _, o := range p.orphans {
 		stage(o.owner, slices.Clone(o.pages))
+	}
+}
+
+// restagePages stages the records of those queued pages again that selectOld returns.
+func (s *Session) restagePages(selectOld func([]*page) []*page) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for some := range slices.Chunk(selectOld(slices.Collect(s.queue.AllPages())), maxPagesPerChange) {
+		s.stagePages(&PageChange{}, some, nil)
 	}
 }
 

@@ -241,22 +241,30 @@ func (s *Session) track() *sessionPages {
 			s.pages.owner = s.e.durable.sessions.Add(1)
 		}
 	}
-	if p := &s.e.pager; !s.pages.listed {
+	if !s.pages.listed {
 		s.pages.listed = true
-		p.mu.Lock()
-		p.sessions[s] = struct{}{}
-		p.mu.Unlock()
+		s.e.pager.track(s)
 	}
 	return s.pages
 }
 
+func (p *pager) track(s *Session) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sessions[s] = struct{}{}
+}
+
+func (p *pager) untrack(s *Session) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.sessions, s)
+}
+
 // untrack undoes track for a session without a queue. s.mu is held.
 func (s *Session) untrack() {
-	if p := &s.e.pager; s.pages != nil && s.pages.listed {
+	if s.pages != nil && s.pages.listed {
 		s.pages.listed, s.pages.peak, s.pages.spillTo = false, 0, 0
-		p.mu.Lock()
-		delete(p.sessions, s)
-		p.mu.Unlock()
+		s.e.pager.untrack(s)
 	}
 }
 
@@ -426,18 +434,15 @@ func (p *pager) stagePages(c *PageChange, put, gone []*page) Position {
 	return at
 }
 
-// stagePages is pager.stagePages for pages in the queue of s. s.mu is held.
+// stagePages is pager.stageChange for pages in the queue of s. s.mu is held.
 func (s *Session) stagePages(c *PageChange, put, gone []*page) Position {
-	p := &s.e.pager
 	c.Session = s.pages.owner
 	if s.persisted.Load() == nil {
 		for _, x := range put {
 			x.Volatile = x.Volatile || x.StoredAt == 0 // countPage needs the same value until the page is released
 		}
 	}
-	p.mu.Lock()
-	at := p.stagePages(c, put, gone)
-	p.mu.Unlock()
+	at := s.e.pager.stageChange(c, put, gone)
 	if d := s.persisted.Load(); d != nil {
 		d.last = at
 		if len(gone) > 0 {
@@ -445,6 +450,13 @@ func (s *Session) stagePages(c *PageChange, put, gone []*page) Position {
 		}
 	}
 	return at
+}
+
+// stageChange is stagePages for a caller that does not hold p.mu.
+func (p *pager) stageChange(c *PageChange, put, gone []*page) Position {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stagePages(c, put, gone)
 }
 
 // fail reports an attempt to read or write pages that will be repeated.

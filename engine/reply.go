@@ -89,13 +89,17 @@ func (e *Engine) ExpectReply(ctx context.Context, x ReplyMatch) (*PendingReply, 
 		return nil, fmt.Errorf("%s: %w", subackRefusal, packet.ServerUnavailable)
 	}
 	p := &PendingReply{e: e, match: x, correlation: packet.Properties(x.Command.Properties).CorrelationData(), filter: f, reply: make(chan *Message, 1)}
+	r.add(p)
+	return p, nil
+}
+
+func (r *replies) add(p *PendingReply) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.pending == nil {
 		r.pending = map[string][]*PendingReply{}
 	}
-	r.pending[x.Topic] = append(r.pending[x.Topic], p)
-	return p, nil
+	r.pending[p.match.Topic] = append(r.pending[p.match.Topic], p)
 }
 
 // isPlainFilter reports whether a filter is valid, and has no prefix that changes its meaning.
@@ -110,7 +114,10 @@ func (p *PendingReply) Reply() <-chan *Message { return p.reply }
 
 // Close ends the wait. It must be called once.
 func (p *PendingReply) Close() {
-	r := &p.e.replies
+	p.e.replies.end(p)
+}
+
+func (r *replies) end(p *PendingReply) {
 	r.mu.Lock()
 	r.remove(p)
 	r.mu.Unlock()
@@ -227,5 +234,5 @@ func (r *replies) fire(b *Batch) {
 func (r *replies) evictOldest(b *Batch) {
 	f := r.idle.Remove(r.idle.Front()).(*replyFilter)
 	delete(r.filters, f.name)
-	b.e.cutSub(b, r.s, f.name)
+	r.s.cutSub(b, f.name)
 }

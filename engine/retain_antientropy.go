@@ -36,8 +36,8 @@ func (n retainedNode) NeedsTombstones() bool             { return n.b.e.links.ne
 func (n retainedNode) SendSync(kind byte, body []byte)   { n.c.sendSync(n.b, kind, body) }
 func (n retainedNode) SendTopic(name string, asked bool) { n.c.sendState(n.b, name, asked) }
 func (n retainedNode) HasRoom() bool                     { return n.c.hasRoom(n.b) }
-func (n retainedNode) Wake()                             { n.b.e.needPump(n.c.session) }
-func (n retainedNode) Hold(sums []byte) bool             { return n.c.holdComparison(n.b, sums) }
+func (n retainedNode) Wake()                             { n.b.e.pumps.add(n.c.session) }
+func (n retainedNode) Hold(sums []byte) bool             { return n.b.e.links.holdComparison(n.b, n.c, sums) }
 
 func (n retainedNode) StoreFailure() retainsync.Failure {
 	return n.b.e.classifyFailure(n.b.e.durable.store.Err())
@@ -57,10 +57,7 @@ func (n retainedNode) Remove(name string, at Stamp) bool {
 type leafSumsPace struct{}
 
 func (n retainedNode) Pace() {
-	l := &n.b.e.links
-	l.sending.Lock()
-	defer l.sending.Unlock()
-	n.c.sendRequest(n.b, []string{linkproto.Echo}, routesync.Request{Tag: leafSumsPace{}})
+	n.b.e.links.request(n.b, n.c, []string{linkproto.Echo}, routesync.Request{Tag: leafSumsPace{}})
 }
 
 // classifyFailure says whether an error of the store, which may be nil, will end by itself.

@@ -209,9 +209,9 @@ const feedChunk = 256
 
 // feed delivers at most one chunk of retained messages to s, as far as its connection has room. The rest follows in
 // later rounds, so that a subscription with many matches does not delay other clients.
-func (e *Engine) feed(b *Batch, s *Session) {
+func (s *Session) feed(b *Batch) {
 	if s.kind == kindLink {
-		e.links.feedRetained(b, s)
+		s.e.links.feedRetained(b, s)
 		return
 	}
 	s.mu.Lock()
@@ -271,11 +271,11 @@ func (s *Session) needFeed(b *Batch) {
 }
 
 // feedDue is feed for a session that needFeed has scheduled.
-func (e *Engine) feedDue(b *Batch, s *Session) {
+func (s *Session) feedDue(b *Batch) {
 	s.mu.Lock()
 	s.due = false
 	s.mu.Unlock()
-	e.feed(b, s)
+	s.feed(b)
 }
 
 // feedLocked delivers the pending messages of f, and reports whether feed can continue at once. s.mu is held.

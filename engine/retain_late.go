@@ -54,6 +54,7 @@ type lateRetained struct {
 	timer   timer
 	any     atomic.Bool // merging or byTopic has a change
 	mergeMu sync.Mutex  // serializes mergeUnrouted; taken before all other locks
+
 	repairs heldRepairs
 
 	mu      sync.Mutex  // a leaf; guards the fields below
@@ -92,8 +93,8 @@ func (l *lateRetained) hasPassed(origin, round uint64) bool {
 
 // mergeUnrouted is retainer.merge for a change that is not routed to the ordinary subscribers of this node. at is when its origin
 // received it, by that node's clock.
-func (b *Batch) mergeUnrouted(m *Message, at int64) retainsync.Merged {
-	r, l := &b.e.retainer, &b.e.retainer.late
+func (l *lateRetained) mergeUnrouted(b *Batch, m *Message, at int64) retainsync.Merged {
+	r := &b.e.retainer
 	if len(m.Payload) == 0 && m.From == "" { // nobody may have published this deletion
 		return r.merge(b, m)
 	}
@@ -200,7 +201,7 @@ func (b *Batch) retainForwarded(m *Message) {
 	switch {
 	case b.share != "":
 		if m.Retain && stamped {
-			b.mergeUnrouted(m, b.ofPeer.at)
+			b.e.retainer.late.mergeUnrouted(b, m, b.ofPeer.at)
 		}
 	case !m.Retain:
 		l.deliverBefore(b, m)
@@ -280,10 +281,8 @@ func (l *lateRetained) fire(b *Batch) {
 	for _, s := range e.links.sessions() {
 		peer := strings.TrimPrefix(s.clientID, LinkPrefix)
 		if c := s.conn.Load(); c != nil && origins[hlc.NodeOf(peer)] && c.link.isUp() {
-			e.links.sending.Lock()
 			// With the peer itself as the old home, only this node gets the marker.
-			c.sendRequest(b, []string{linkproto.CutRequest(peer, token)}, routesync.Request{MayFail: true})
-			e.links.sending.Unlock()
+			e.links.request(b, c, []string{linkproto.CutRequest(peer, token)}, routesync.Request{MayFail: true})
 		} else if origins[hlc.NodeOf(peer)] { // a repair does not wait for a link that is down
 			l.repairs.release(b, hlc.NodeOf(peer), round)
 		}

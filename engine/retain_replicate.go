@@ -117,10 +117,7 @@ func (b *Batch) replicateRetained(links []delivery, m *Message) {
 	if message.StateOf(m).Stamp == (Stamp{}) || !l.hasConns.Load() {
 		return
 	}
-	l.mu.Lock()
-	conns := l.conns
-	l.mu.Unlock()
-	for _, c := range conns {
+	for _, c := range l.connected() {
 		if slices.ContainsFunc(links, func(d delivery) bool { return d.s == c.session }) {
 			continue
 		}
@@ -130,7 +127,7 @@ func (b *Batch) replicateRetained(links []delivery, m *Message) {
 		case direct:
 			c.sendState(b, m.Topic, false)
 		case c.link.retained.Owe(m.Topic, false):
-			b.e.needPump(c.session)
+			b.e.pumps.add(c.session)
 		}
 	}
 }
@@ -183,7 +180,7 @@ func (b *Batch) oweRetained(s *Session, m *Message) {
 		return
 	}
 	if c.link.retained.Owe(m.Topic, false) {
-		b.e.needPump(s)
+		b.e.pumps.add(s)
 	}
 }
 
@@ -233,7 +230,7 @@ func (c *Conn) sendRetained(b *Batch, m *Message, asked bool) {
 // handleState applies the retained message or tombstone that another node has sent.
 func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
 	if !asked {
-		b.mergeUnrouted(m, b.ofPeer.at)
+		b.e.retainer.late.mergeUnrouted(b, m, b.ofPeer.at)
 	} else if !b.e.retainer.late.repairs.hold(b, c, m) {
 		c.applyRepair(b, m, b.ofPeer.at)
 	}
@@ -243,7 +240,7 @@ func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
 // applyRepair applies a change that this node has requested on the link c.
 func (c *Conn) applyRepair(b *Batch, m *Message, at int64) {
 	before := b.e.durable.store.Err()
-	result := b.mergeUnrouted(m, at)
+	result := b.e.retainer.late.mergeUnrouted(b, m, at)
 	failure := retainsync.NoFailure
 	switch result {
 	case retainsync.Taken:

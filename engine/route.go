@@ -175,7 +175,8 @@ type router struct {
 	mu         sync.Mutex               // serializes changes
 	foreign    int                      // filters with only remote subscribers; guarded by mu
 	groups     map[*shareGroup]struct{} // all share groups; guarded by mu
-	links      *links
+
+	links *links
 
 	rowsMu sync.RWMutex // taken after mu
 	rows   ordered.Map[string, struct{}]
@@ -426,14 +427,18 @@ func (r *router) match(b *Batch, en *topicEntry, limit int) {
 func moveLargestLast(nodes []*filterNode) {
 	largest, most := 0, 0
 	for i, node := range nodes {
-		node.mu.Lock()
-		if n := len(node.subs()); n >= most {
+		if n := node.countSubs(); n >= most {
 			largest, most = i, n
 		}
-		node.mu.Unlock()
 	}
 	last := len(nodes) - 1
 	nodes[largest], nodes[last] = nodes[last], nodes[largest]
+}
+
+func (n *filterNode) countSubs() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.subs())
 }
 
 func (u *sub) delivery() delivery {
@@ -540,3 +545,5 @@ func (u *sub) counter() *int32 {
 	}
 	return &u.node.plain
 }
+
+func (r *router) init() { r.trie, r.rows = newRouteTrie(), new(ordered.Tree[string, struct{}]) }

@@ -23,13 +23,16 @@ type Deriver interface {
 
 // SetDeriver replaces the engine's Deriver. nil removes it. Calls that are in progress are not awaited.
 func (e *Engine) SetDeriver(d Deriver) {
-	t := &e.hooks
+	e.hooks.setDeriver(d)
+	e.scheduler.Wake()
+}
+
+func (t *hookTable) setDeriver(d Deriver) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.deriver = d
 	t.derivers++
 	t.rebuild()
-	e.scheduler.Wake()
 }
 
 // The limits of what one message or event may republish, directly and indirectly.
@@ -162,7 +165,7 @@ func (d *Derivation) Put(o *Outbox, m *Message) error {
 	k.begin(b, &d.scratch, false)
 	defer k.end()
 	k.open = root.joined
-	if !o.take(b, k, m.QoS) {
+	if !o.s.collect(b, k, m.QoS) {
 		return ErrClosed
 	}
 	root.stored = root.stored || k.stored

@@ -234,9 +234,8 @@ type HookStep struct {
 	Why     string
 }
 
-// namedHooks returns the hooks in their order, and their names.
-func (e *Engine) namedHooks() (list []*Hooks, names []string) {
-	t := &e.hooks
+// listNamed returns the hooks in their order, and their names.
+func (t *hookTable) listNamed() (list []*Hooks, names []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, h := range t.list {
@@ -247,7 +246,7 @@ func (e *Engine) namedHooks() (list []*Hooks, names []string) {
 
 // findSubscribeHook returns the name of the first hook that might veto or change a subscription, or "".
 func (e *Engine) findSubscribeHook(c *ClientInfo, filter string) string {
-	list, names := e.namedHooks()
+	list, names := e.hooks.listNamed()
 	for i, h := range list {
 		if h.AffectsSubscription != nil && h.AffectsSubscription(c, filter) {
 			return names[i]
@@ -259,7 +258,7 @@ func (e *Engine) findSubscribeHook(c *ClientInfo, filter string) string {
 // ForeseeHooks predicts the effect of the Publish hooks on m, up to the first one that consumes or rejects it. It
 // updates m.Topic if a hook would rewrite it. Hooks that are known to have no effect are omitted.
 func (e *Engine) ForeseeHooks(m *Message) (steps []HookStep) {
-	list, names := e.namedHooks()
+	list, names := e.hooks.listNamed()
 	for i, h := range list {
 		if h.Publish == nil {
 			continue

@@ -96,7 +96,7 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher qos2Packet) (n int,
 	k.crossed, k.generation = en.crossed, en.generation
 	if len(deliveries)+len(links)+len(groups) == 0 {
 		if publisher.isPersisted() {
-			k.closePublication(b, publisher)
+			publisher.closePublication(b, k)
 		}
 		return 0, nil
 	}
@@ -124,12 +124,12 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher qos2Packet) (n int,
 		}
 	}
 	for _, g := range groups {
-		if b.deliverShared(k, g, memberFilter{}) {
+		if g.deliver(b, k, memberFilter{}) {
 			n++
 		}
 	}
 	if k.stored || publisher.isPersisted() {
-		k.closePublication(b, publisher)
+		publisher.closePublication(b, k)
 		if m.QoS == 2 && k.stored && !k.final && !m.Retain {
 			revocable = k.ref.Ref()
 		}

@@ -172,7 +172,7 @@ func (c *Conn) acknowledgeWithReason(b *Batch, p *packet.Publish, code packet.Re
 		return false
 	}
 	if p.QoS == 2 {
-		c.forgetQoS2(p.PacketID)
+		c.session.forgetQoS2(p.PacketID)
 	}
 	b.counts[sent]++
 	c.traceOut(b, ack.Kind, p.PacketID, code)

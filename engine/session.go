@@ -322,7 +322,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		s.wakeReader()
 	}
 	if c.link != nil && c.link.retained.HasWork() {
-		b.e.needPump(s)
+		b.e.pumps.add(s)
 	} else if !s.feeds.Empty() && (s.queue.Len() == 0 || s.mayQueueFeed(z, 0)) {
 		s.needFeed(b)
 	}
@@ -491,7 +491,7 @@ func (s *Session) fire(b *Batch) {
 	if a.due(s.expireAt) {
 		if !s.postponesExpiry() {
 			s.mu.Unlock()
-			b.e.expire(b, s)
+			s.expire(b)
 			return
 		}
 		a.due(b.now + int64(time.Second))
@@ -564,9 +564,7 @@ func (s *Session) retry(b *Batch, a *deadlines, z *Zone) {
 // timeout, because its connection may be dead. s.mu is held.
 func (s *Session) dropUnreleased(b *Batch, a *deadlines, z *Zone) {
 	if c, timeout := s.conn.Load(), int64(z.AwaitRelTimeout); c != nil && timeout > 0 {
-		c.mu.Lock()
-		since := c.connectedAt
-		c.mu.Unlock()
+		since := c.connectedSince()
 		var gone []uint16
 		for id, at := range s.rel.All() {
 			switch deadline := max(at, since) + timeout; {

@@ -15,12 +15,16 @@ func (c *Conn) handleAck(b *Batch, h packet.Header, body []byte) Next {
 		b.counts[received(h.Type)]++
 		return c.fail(b, err)
 	}
-	s := c.session
-	s.mu.Lock()
-	c.applyAck(b, h.Type, a.PacketID, a.Code)
-	c.continueDelivery(b)
-	s.mu.Unlock()
+	c.session.takeAck(b, c, h.Type, a.PacketID, a.Code)
 	return ReadOn
+}
+
+// takeAck applies one acknowledgment from c, and sends what it has made room for.
+func (s *Session) takeAck(b *Batch, c *Conn, kind packet.Type, id uint16, code packet.ReasonCode) {
+	s.mu.Lock()
+	s.applyAck(b, c, kind, id, code)
+	s.continueDelivery(b, c)
+	s.mu.Unlock()
 }
 
 // plainAcks handles the acknowledgements at the start of p that contain only a packet ID, and returns the rest of p.
@@ -30,29 +34,33 @@ func (c *Conn) plainAcks(b *Batch, p []byte) []byte {
 	if id == 0 || c.session == nil || c.ended.Load() {
 		return p
 	}
-	s := c.session
-	s.mu.Lock()
-	b.prefetchAcked(&s.window, len(p)/4)
-	for ; id != 0; kind, id = packet.PlainAck(p) {
-		b.counts[PacketsReceived]++
-		c.applyAck(b, kind, id, packet.Success)
-		p = p[4:]
-	}
-	c.continueDelivery(b)
-	s.mu.Unlock()
+	p = c.session.takePlainAcks(b, c, p, kind, id)
 	if len(b.events)+len(b.lines) > 0 {
 		b.fireHooks()
 	}
 	return p
 }
 
-// applyAck handles one acknowledgement. The session's mu is held.
-func (c *Conn) applyAck(b *Batch, kind packet.Type, id uint16, code packet.ReasonCode) {
+// takePlainAcks is takeAck for the run at the start of p, whose first packet has the given kind and ID.
+func (s *Session) takePlainAcks(b *Batch, c *Conn, p []byte, kind packet.Type, id uint16) []byte {
+	s.mu.Lock()
+	b.prefetchAcked(&s.window, len(p)/4)
+	for ; id != 0; kind, id = packet.PlainAck(p) {
+		b.counts[PacketsReceived]++
+		s.applyAck(b, c, kind, id, packet.Success)
+		p = p[4:]
+	}
+	s.continueDelivery(b, c)
+	s.mu.Unlock()
+	return p
+}
+
+// applyAck handles one acknowledgement. s.mu is held.
+func (s *Session) applyAck(b *Batch, c *Conn, kind packet.Type, id uint16, code packet.ReasonCode) {
 	b.counts[received(kind)]++
 	if b.e.traces.Load() != nil { // saves a call
 		c.traceIn(b, kind, id, code)
 	}
-	s := c.session
 	known := s.conn.Load() == c
 	if known {
 		if s.outbox != nil && !code.Failed() && (kind == packet.TypePuback || kind == packet.TypePubrec) {
@@ -76,9 +84,9 @@ func (c *Conn) applyAck(b *Batch, kind packet.Type, id uint16, code packet.Reaso
 	}
 }
 
-// continueDelivery sends the messages that were waiting for room in the in-flight window. The session's mu is held.
-func (c *Conn) continueDelivery(b *Batch) {
-	if s := c.session; s.hasBacklog() || s.isAwaited() || !s.feeds.Empty() || s.readers != nil {
+// continueDelivery sends the messages that were waiting for room in the in-flight window. s.mu is held.
+func (s *Session) continueDelivery(b *Batch, c *Conn) {
+	if s.hasBacklog() || s.isAwaited() || !s.feeds.Empty() || s.readers != nil {
 		s.pumpLocked(b, c)
 	}
 }
@@ -204,8 +212,7 @@ func (s *Session) takePubcomp(b *Batch, id uint16) bool {
 
 // recordQoS2 records the packet ID of a QoS 2 message until its PUBREL arrives. known is true if the packet is a
 // retransmission of a message that was already accepted [MQTT-4.3.3-10].
-func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet.ReasonCode) {
-	s := c.session
+func (s *Session) recordQoS2(b *Batch, c *Conn, id uint16, z *Zone) (known bool, code packet.ReasonCode) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn.Load() != c { // the message is not published, so it must not be acknowledged
@@ -245,8 +252,7 @@ func (s *Session) timeAck(b *Batch, at int64) {
 }
 
 // forgetQoS2 undoes recordQoS2 for a message that has not been published, so that its packet ID has not been staged.
-func (c *Conn) forgetQoS2(id uint16) {
-	s := c.session
+func (s *Session) forgetQoS2(id uint16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rel.Remove(id)

@@ -237,13 +237,15 @@ func (q sessionEdit) forwardHeldBack(link sessionEdit, mv *moving) {
 // nil to refuse the move. finish may add to the link behind the deliveries. The result is the position at which all this is
 // committed, or 0 after a refusal. All publish locks are held.
 func (s *Session) handOver(b *Batch, fence Fence, plan func(sessionView) *moving, finish func(link sessionEdit)) (at Position) {
-	e, store := b.e, b.e.durable.store
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
-	e.sessions.mu.Lock()
-	defer e.sessions.mu.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.e.sessions.updateExclusively(b, s, func(recordEdit) { at = s.becomeStub(b, fence, plan, finish) })
+	return at
+}
+
+// becomeStub does the work of handOver. s.subMu, sessions.mu and s.mu are held.
+func (s *Session) becomeStub(b *Batch, fence Fence, plan func(sessionView) *moving, finish func(link sessionEdit)) (at Position) {
+	e, store := b.e, b.e.durable.store
 	old := s.persisted.Load()
 	if s.dead || !s.isPersistent() {
 		return 0
@@ -282,7 +284,7 @@ func (s *Session) handOver(b *Batch, fence Fence, plan func(sessionView) *moving
 		link.delayUntilCommitted(from, at) // send nothing until the whole departure is committed
 	})
 	old.dropBarriers()
-	e.unregister(s)
+	e.sessions.unregister(s)
 	e.moves.addStub(out.token, s)
 	return at
 }

@@ -45,7 +45,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	}
 	qos := d.effectiveQoS(z, m)
 	if s.outbox != nil {
-		return s.outbox.isDeclined(m.Topic, qos) || s.outbox.take(b, k, qos)
+		return s.outbox.isDeclined(m.Topic, qos) || s.collect(b, k, qos)
 	}
 	if qos == 0 && s.stream != nil {
 		if !s.recordsQoS0(b, k) {
@@ -94,10 +94,10 @@ func (s *Session) directConn() *Conn {
 	return nil
 }
 
-// take is the end of deliver for an outbox. If the outbox is empty and PassOn has set a node, the message is forwarded
+// collect is the end of deliver for an outbox. If the outbox is empty and PassOn has set a node, the message is forwarded
 // to that node at once.
-func (o *Outbox) take(b *Batch, k *fanout, qos packet.QoS) bool {
-	s := o.s
+func (s *Session) collect(b *Batch, k *fanout, qos packet.QoS) bool {
+	o := s.outbox
 	sl := slot{Msg: k.refMessage(), At: k.now, QoS: qos}
 	if k.m.Retain {
 		sl.Flags = queue.Retain

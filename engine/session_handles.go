@@ -47,19 +47,13 @@ func (s *Session) edit(b *Batch, f func(sessionEdit)) {
 	f(editOf(b, s))
 }
 
-func (s *Session) update(b *Batch, f func(recordEdit)) {
-	s.e.sessions.mu.RLock()
-	defer s.e.sessions.mu.RUnlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	f(recordEdit{editOf(b, s)})
-}
+func (s *Session) update(b *Batch, f func(recordEdit)) { s.e.sessions.update(b, s, f) }
 
 // updateCurrent is Session.update for the session that the table has for a client ID. It returns that session, or nil.
-func (e *Engine) updateCurrent(b *Batch, clientID string, f func(*Session, recordEdit)) *Session {
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	s, _ := e.sessions.tree.Get(clientID)
+func (r *sessionTable) updateCurrent(b *Batch, clientID string, f func(*Session, recordEdit)) *Session {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	s, _ := r.tree.Get(clientID)
 	if s != nil {
 		s.edit(b, func(q sessionEdit) { f(s, recordEdit{q}) })
 	}

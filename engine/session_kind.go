@@ -109,9 +109,9 @@ type recipient struct {
 	lost     bool // the session has ended because its client has a newer one
 }
 
-// recipientOf describes s for a drop with the given reason. s is nil for the pages of a client whose session has ended on another
+// asRecipient describes s for a drop with the given reason. s is nil for the pages of a client whose session has ended on another
 // node, or before a restart.
-func recipientOf(s *Session, reason string) recipient {
+func (s *Session) asRecipient(reason string) recipient {
 	if s == nil {
 		return recipient{kind: kindClient}
 	}

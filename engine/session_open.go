@@ -6,7 +6,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// openResult is the result of Engine.open.
+// openResult is the result of sessionTable.open.
 type openResult struct {
 	present   bool     // an existing session was resumed
 	imported  bool     // the session was imported, and this is its first connection
@@ -21,15 +21,15 @@ type openResult struct {
 
 // open attaches c to its existing session or to a new one [MQTT-3.1.2-4] [MQTT-3.1.2-5] [MQTT-3.1.2-6]. Other
 // goroutines can find the connection from then on, so all fields that they read must be set. Nothing changes before all checks have passed.
-func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code packet.ReasonCode) {
-	id := hs.req.ClientID
-	e.sessions.mu.Lock()
-	defer e.sessions.mu.Unlock()
-	s, _ := e.sessions.tree.Get(id)
+func (r *sessionTable) open(b *Batch, c *Conn, hs *handshake) (o openResult, code packet.ReasonCode) {
+	e, id := r.e, hs.req.ClientID
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s, _ := r.tree.Get(id)
 	if code := e.checkAdmission(b, c, hs, s); code != packet.Success {
 		return openResult{}, code
 	}
-	occupant := e.sessions.occupant(id, s)
+	occupant := r.occupant(id, s)
 	if s != nil {
 		o = c.planResume(b, hs, s)
 		if c.ofClient() && s.rejects(c.claimant(), b.now) {
@@ -56,15 +56,15 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		e.held.giveBack(s)
 	}
 	if c.ofClient() {
-		e.sessions.countPersistent(s, hs.connect.CleanStart)
+		r.countPersistent(s, hs.connect.CleanStart)
 	}
 	if !o.present {
 		o.orphan = s
-		s = e.replace(b, s, c, id)
+		s = r.replace(b, s, c, id)
 	} else if c.ofClient() {
 		s.markOutdated(c.resumeCauses(s))
 	}
-	o.will = e.attach(b, c, hs, s)
+	o.will = s.attach(b, c, hs)
 	if c.link != nil {
 		e.links.add(c, !o.present)
 	}
@@ -74,7 +74,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 // checkAdmission checks that the state of the node and the client's tenant allow the connection. s is the existing session, or nil.
 // sessions.mu is held.
 func (e *Engine) checkAdmission(b *Batch, c *Conn, hs *handshake, s *Session) packet.ReasonCode {
-	needsStore := c.expiry > 0 || s != nil && s.isPersistent()
+	needsStore := c.requestedExpiry() > 0 || s != nil && s.isPersistent()
 	switch {
 	case c.ended.Load() || e.closing.Load():
 		return packet.ServerShuttingDown
@@ -114,7 +114,7 @@ func (c *Conn) mustRecheck(hs *handshake, s *Session) bool {
 // lacksRoomToOpen reports whether a limit forbids what the connection would add. s is the existing session, or nil. sessions.mu is held.
 func (e *Engine) lacksRoomToOpen(c *Conn, hs *handshake, s *Session, resumes bool) bool {
 	addsSession := s == nil && hs.replaced == nil
-	if addsSession && c.link == nil && e.atSessionLimit() {
+	if addsSession && c.link == nil && e.sessions.isAtLimit() {
 		return true
 	}
 	if w := hs.connect.Will; w != nil && w.QoS > 0 && e.durable.isOverrun() {
@@ -123,10 +123,10 @@ func (e *Engine) lacksRoomToOpen(c *Conn, hs *handshake, s *Session, resumes boo
 	if resumes {
 		return false
 	}
-	if c.expiry > 0 && e.cannotStore(c.link != nil) {
+	if c.requestedExpiry() > 0 && e.cannotStore(c.link != nil) {
 		return true
 	}
-	addsPersistent := c.expiry > 0 && (s == nil || !s.isPersistent())
+	addsPersistent := c.requestedExpiry() > 0 && (s == nil || !s.isPersistent())
 	return c.ofClient() && (addsSession || addsPersistent) && c.lacksRoomForSession()
 }
 
@@ -141,14 +141,13 @@ func (r *sessionTable) countPersistent(previous *Session, cleanStart bool) {
 }
 
 // attach makes c the connection of s. It returns the will of an earlier connection if that is due. sessions.mu is held.
-func (e *Engine) attach(b *Batch, c *Conn, hs *handshake, s *Session) (due *will) {
+func (s *Session) attach(b *Batch, c *Conn, hs *handshake) (due *will) {
+	e := s.e
 	owner, hasOwner := c.sessionOwner()
 	c.number = e.sessions.number(hs.claim, b.wall())
 	c.session = s // before the connection can be found
 	e.revocation.spellings.add(c)
-	c.mu.Lock()
-	c.noteWill(hs.claim)
-	c.mu.Unlock()
+	c.claimWill(hs.claim)
 
 	s.mu.Lock()
 	due = s.takeDueWill(b, c.number)
@@ -163,16 +162,16 @@ func (e *Engine) attach(b *Batch, c *Conn, hs *handshake, s *Session) (due *will
 	if hs.claim != (Fence{}) {
 		s.fence = hs.claim
 	}
-	s.expiry = c.expiry
+	s.expiry = c.requestedExpiry()
 	s.setConn(c)
 	s.attached()
-	if c.expiry == 0 { // the session is no longer persistent
+	if c.requestedExpiry() == 0 { // the session is no longer persistent
 		s.unpersist(b)
 	}
 	s.putSession(b)
 	s.mu.Unlock()
 
-	e.indexSession(s)
+	e.sessions.index(s)
 	e.cluster.unclaimed.noteOpen(c, hs.claim)
 	return due
 }
@@ -184,9 +183,7 @@ func (s *Session) checkResume(b *Batch, cleanStart bool) (present bool, reason s
 	expired := s.expireAt != 0 && s.expireAt <= b.now // [MQTT-4.1.0-2]
 	s.mu.Unlock()
 	if old != nil { // a session that ends with its connection cannot be resumed [MQTT-3.1.2-6]
-		old.mu.Lock()
-		expired = old.expiry == 0
-		old.mu.Unlock()
+		expired = old.endsItsSession()
 	}
 	reason = ReasonTakenOver
 	if expired && old == nil {
@@ -195,20 +192,25 @@ func (s *Session) checkResume(b *Batch, cleanStart bool) (present bool, reason s
 	return !cleanStart && !expired, reason
 }
 
-// replace creates a session for c. If orphan is not nil, it is the previous session and is marked dead. sessions.mu is
+// replace creates a session for c. If orphan is not nil, it is the previous session and is marked dead. r.mu is
 // held.
-func (e *Engine) replace(b *Batch, orphan *Session, c *Conn, id string) *Session {
+func (r *sessionTable) replace(b *Batch, orphan *Session, c *Conn, id string) *Session {
+	e := r.e
 	if orphan != nil {
-		orphan.mu.Lock()
-		orphan.dead = true
-		orphan.mu.Unlock()
+		orphan.markDead()
 		e.durable.end(orphan)
-		e.sessions.byUser.remove(orphan)
+		r.byUser.remove(orphan)
 	}
 	s := e.newSession(&StoredSession{ClientID: id, CreatedAt: b.wall()}, c.zone.Load())
 	s.subState.set(subsCoverQueue, true)
-	if c.expiry > 0 && e.durable.store != nil {
+	if c.requestedExpiry() > 0 && e.durable.store != nil {
 		e.makePersistent(s)
 	}
 	return s
+}
+
+func (s *Session) markDead() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.dead = true
 }

@@ -76,7 +76,7 @@ func (s *Session) findUser() (isListed, mayExist bool) {
 	usesCertificates := func(o *ListenerOptions) bool {
 		return o.Address != "" && (o.PeerCertLogin || o.PeerCertAsUsername != PeerCertNone)
 	}
-	return isListed, mayExist || host.hasListener(usesCertificates)
+	return isListed, mayExist || host.listeners.has(usesCertificates)
 }
 
 // knowsItsLogins reports whether e can tell that a user does not exist. A node that is starting may not have loaded its authenticators
@@ -166,10 +166,14 @@ func (s *Session) rejects(claimant *Claimant, now int64) bool {
 
 // Rejects reports whether this node has a session with the client ID that belongs to another user than the claimant.
 func (e *Engine) Rejects(clientID string, claimant *Claimant) bool {
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	s, _ := e.sessions.tree.Get(clientID)
-	return s != nil && s.kind.has(isClient) && s.rejects(claimant, e.time())
+	return e.sessions.rejects(clientID, claimant)
+}
+
+func (r *sessionTable) rejects(clientID string, claimant *Claimant) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	s, _ := r.tree.Get(clientID)
+	return s != nil && s.kind.has(isClient) && s.rejects(claimant, r.e.time())
 }
 
 // OtherUserText is the ClientEvent.Text of a login that was refused for the sake of a session's owner.

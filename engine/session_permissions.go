@@ -164,7 +164,7 @@ func (x *subject) grantOneMore(old *permission.Permissions, u *sub) *permission.
 		if x.isGrantedWholly(u) {
 			return next.Reduced()
 		}
-	case old.Version == x.conn.rulesVersion() && !old.IsWasteful(int(x.s.subs.len.Load())+1):
+	case old.Version == x.conn.rulesVersion() && !old.IsWasteful(x.s.subCount()+1):
 		if g, missing := x.grant(l, u); len(missing) == 0 {
 			return next.With(g)
 		}
@@ -262,7 +262,7 @@ func (s *Session) endGrant(u *sub) {
 
 // trimPermissions rebuilds the permissions of s once half of their grants have ended, which may end them. s.subMu is held.
 func (s *Session) trimPermissions() {
-	if c := s.conn.Load(); c != nil && s.permissions.Load().IsWasteful(int(s.subs.len.Load())) {
+	if c := s.conn.Load(); c != nil && s.permissions.Load().IsWasteful(s.subCount()) {
 		x := c.subject()
 		s.updatePermissions(func(old *permission.Permissions) *permission.Permissions { return x.grantAgain(old, nil, 0) })
 	}

@@ -33,7 +33,7 @@ func (c *Conn) recheckSession(b *Batch, hs *handshake, s *Session) Next {
 	r := &recheck{client: c.describeAdmitted(hs), allowed: map[permission.Request]bool{}}
 	hs.recheck = r
 	st := s.status()
-	size := st.queued - st.paged + st.inflight + int(s.subs.len.Load())
+	size := st.queued - st.paged + st.inflight + s.subCount()
 	if size <= manyFilters && s.moving.Load() == nil {
 		r.pending = s.contentChecks()
 		return c.checkPending(b, hs)
@@ -174,9 +174,9 @@ func (x *screen) covers(name string) bool {
 	return slices.ContainsFunc(x.filters, func(filter string) bool { return topic.Match(filter, name) })
 }
 
-// openRechecked removes what the completed recheck denied from s, another user's session, and then calls Engine.open.
+// openRechecked removes what the completed recheck denied from s, another user's session, and then calls sessionTable.open.
 // The removals are staged before the new username, so a crash cannot leave the new user with the old content.
-func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult, code packet.ReasonCode) {
+func (s *Session) openRechecked(b *Batch, c *Conn, hs *handshake) (o openResult, code packet.ReasonCode) {
 	e, r := b.e, hs.recheck
 	resumed := "session resumed by another user: removed unauthorized subscriptions and messages"
 	if sameUser(s.names().Username, c.username) {
@@ -204,7 +204,7 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 	if len(removed) > 0 {
 		s.screen.Store(kept)
 		for _, u := range removed {
-			e.dropSub(s, u)
+			s.dropSub(u)
 			s.endSub(b, u)
 		}
 		s.screen.Store(&screen{e.router.generation.Load(), kept.filters})
@@ -221,13 +221,13 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult,
 		return slices.ContainsFunc(e.withOriginals(name), func(name string) bool { return !r.allowed[permission.Request{Name: name, Action: ActionSubscribe}] })
 	})
 	r.cleared = s
-	o, code = e.open(b, c, hs)
+	o, code = e.sessions.open(b, c, hs)
 	s.subMu.Unlock()
 
 	if o.otherUser != nil { // another session has replaced s meanwhile
 		o, code = openResult{}, packet.ServerUnavailable
 	}
-	e.indexSubs(s)
+	e.sessions.indexSubs(s)
 	b.counts[SessionsRechecked]++
 	for _, u := range removed {
 		for _, h := range e.hooks.Load().unsubscribed {

@@ -174,10 +174,10 @@ func (r *reclaimer) endSelected() (unfinished bool) {
 	for some := range slices.Chunk(*selected, timersPerRound) {
 		b := e.borrowBatch()
 		for _, x := range some {
-			if e.ctx.Err() == nil && e.killIf(b, x.s, func(r recordEdit) bool { return r.isReclaimable(b.now) }) {
+			if e.ctx.Err() == nil && e.sessions.killIf(b, x.s, func(r recordEdit) bool { return r.isReclaimable(b.now) }) {
 				b.counts[SessionsDropped]++
 				r.count.Add(1)
-				e.terminate(b, x.s, ReasonExpired)
+				x.s.terminate(b, ReasonExpired)
 			}
 		}
 		b.release()

@@ -71,12 +71,12 @@ func (e *Engine) endWithoutWill(s *Session, account Account) bool {
 	b := e.borrowBatch()
 	defer b.release()
 	// The loop repeats while another goroutine is ending the connection.
-	for ; !e.halted.Load() && !s.isStub() && s.mayBelongTo(account); runtime.Gosched() {
+	for ; !e.halted.Load() && !s.isStub() && s.e.sessions.mayBelongTo(s, account); runtime.Gosched() {
 		if c := s.conn.Load(); c != nil {
 			const why = "the client's user was deleted"
 			c.end(b, ending{reason: ReasonRevoked, code: packet.NotAuthorized, text: why, detail: why, noWill: true, endSession: true})
 		}
-		isKilled := e.killIf(b, s, func(r recordEdit) bool {
+		isKilled := e.sessions.killIf(b, s, func(r recordEdit) bool {
 			// A will that is due has a place in the line of its client ID, which only its own path may release. The WillCheck drops it.
 			if isOffline(r) && !r.status().willWaits {
 				r.dropWill()
@@ -84,7 +84,7 @@ func (e *Engine) endWithoutWill(s *Session, account Account) bool {
 			return isOffline(r)
 		})
 		if isKilled {
-			e.terminate(b, s, ReasonSessionEnded)
+			s.terminate(b, ReasonSessionEnded)
 		}
 		if s.status().dead {
 			return true
@@ -96,7 +96,7 @@ func (e *Engine) endWithoutWill(s *Session, account Account) bool {
 // eachSessionOfAccounts calls visit for the sessions of this node that have one of the names and may belong to its account.
 func (e *Engine) eachSessionOfAccounts(ctx context.Context, account Account, names []string, visit func(*Session)) {
 	check := func(s *Session) {
-		if s != nil && s.kind.has(isClient) && !s.isStub() && s.mayBelongTo(account) {
+		if s != nil && s.kind.has(isClient) && !s.isStub() && s.e.sessions.mayBelongTo(s, account) {
 			visit(s)
 		}
 	}
@@ -119,9 +119,9 @@ func (e *Engine) eachSessionOfAccounts(ctx context.Context, account Account, nam
 
 // mayBelongTo reports whether the last login of s may have used that kind of account. A restored session knows only whether its login
 // has verified the username, and whether it has used a UsernameAccount for that.
-func (s *Session) mayBelongTo(account Account) bool {
-	s.e.sessions.mu.RLock()
-	defer s.e.sessions.mu.RUnlock()
+func (r *sessionTable) mayBelongTo(s *Session, account Account) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
 	verified, used, isKnown := s.knownLogin()
 	// A login by client ID also verifies a username that equals the ID.
 	mayHideClientID := account == ClientIDAccount && used == NoAccount && verified&NameUsername != 0 && s.username == s.clientID

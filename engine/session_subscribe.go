@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"slices"
 	"sort"
 	"strings"
 	"sync/atomic"
@@ -172,7 +173,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 			code = c.subscribe(b, f, p.SubscriptionID, &x.at)
 			if x.know = max(x.know, b.reply.routeVersion); code == packet.ServerBusy {
 				if c.version != packet.V5 { // a 3.x client would read its only failure code as a denial, and not retry
-					b.e.indexSubs(s)
+					b.e.sessions.indexSubs(s)
 					return c.endUnconfirmed(b)
 				}
 				b.counts[SubscriptionsRefused]++
@@ -185,7 +186,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 				b.unknown = nil
 				if c.version != packet.V5 { // a 3.x client would read its only failure code as a denial, and not retry
 					b.counts[SubscribeError]++
-					b.e.indexSubs(s)
+					b.e.sessions.indexSubs(s)
 					return c.endUnknown(b, q)
 				}
 				b.countUnknown(q, "subscription rejected")
@@ -222,8 +223,8 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	if x.denied {
 		b.counts[SubscribeAuthError]++
 	}
-	b.e.indexSubs(s)
-	c.trimAnswers()
+	b.e.sessions.indexSubs(s)
+	c.session.trimAnswers(c)
 	if x.denied && c.link == nil && c.zone.load().DenyActionCoversSubscribe && c.disconnectsOnDenial(b.e) {
 		c.end(b, ending{reason: ReasonNotAllowed, code: packet.NotAuthorized})
 		return Stop
@@ -251,7 +252,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	c.traceOut(b, packet.TypeSuback, p.PacketID, ack.Codes[0])
 	if !waits { // otherwise releaseCommitted does this, because retained messages follow the SUBACK
 		s.pump(b, c)
-		b.e.feed(b, s)
+		s.feed(b)
 	}
 	return ReadOn
 }
@@ -373,11 +374,11 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		return packet.Success
 	}
 	if topic.IsSys(bare) {
-		b.e.refreshSys()
+		b.e.sys.refresh(b.e)
 	}
 	u := newSub(c.session, x)
 	u.storeParts(parts)
-	if _, code := b.e.addSubOf(b, c, u, at.replay); code.Failed() {
+	if _, code := u.s.subscribe(b, c, u, at.replay); code.Failed() {
 		return code
 	}
 	if parts != "" && b.e.hasSources() {
@@ -414,13 +415,13 @@ func unsubackCode(code packet.ReasonCode) packet.ReasonCode {
 // retained messages. It sets b.reply.routeVersion. The caller must call indexSubs and feed afterwards. ServerBusy means that the other nodes do
 // not acknowledge new routes.
 func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, code packet.ReasonCode) {
-	return e.addSubOf(b, nil, newSub(s, x), nil)
+	return newSub(s, x).s.subscribe(b, nil, newSub(s, x), nil)
 }
 
-// addSubOf is addSub for the new subscription u, on behalf of the connection c, which may be nil. It fails if another user has taken
+// subscribe is Engine.addSub for the new subscription u, on behalf of the connection c, which may be nil. It fails if another user has taken
 // the session over. replay is set for a replay subscription.
-func (e *Engine) addSubOf(b *Batch, c *Conn, u *sub, replay *replayRequest) (existed bool, code packet.ReasonCode) {
-	s, x := u.s, u.Subscription
+func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (existed bool, code packet.ReasonCode) {
+	e, x := s.e, u.Subscription
 	s.subMu.Lock()
 	if s.subState.has(subsClosed) || s.isStub() || (c != nil && s.conn.Load() != c && s.names().Username != c.username) {
 		s.subMu.Unlock()
@@ -442,8 +443,8 @@ func (e *Engine) addSubOf(b *Batch, c *Conn, u *sub, replay *replayRequest) (exi
 			return false, packet.ServerBusy
 		}
 		z := s.policy()
-		if z.MaxSubscriptions > 0 && int(s.subs.len.Load()) >= z.MaxSubscriptions ||
-			e.hasMaxSubscriptions() || s.lacksRoomToSubscribe() || !e.reserveSubscription(b, s) {
+		if z.MaxSubscriptions > 0 && s.subCount() >= z.MaxSubscriptions ||
+			e.hasMaxSubscriptions() || s.lacksRoomToSubscribe() || !e.sessions.reserveSubscription(b, s) {
 			s.subMu.Unlock()
 			return false, packet.QuotaExceeded
 		}
@@ -509,11 +510,11 @@ func (e *Engine) hasMaxSubscriptions() bool {
 }
 
 // indexSubs updates the subscription count of s in the session table.
-func (e *Engine) indexSubs(s *Session) {
-	e.sessions.mu.Lock()
-	defer e.sessions.mu.Unlock()
-	if cur, _ := e.sessions.tree.Get(s.clientID); cur == s {
-		e.sessions.tree.SetWeights(s.clientID, s.weights())
+func (r *sessionTable) indexSubs(s *Session) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if cur, _ := r.tree.Get(s.clientID); cur == s {
+		r.tree.SetWeights(s.clientID, s.weights())
 	}
 }
 
@@ -531,17 +532,18 @@ func newSub(s *Session, x Subscription) *sub {
 	return u
 }
 
-// insertSub adds a stored subscription that replaces no other to all tables. The session's subMu is held.
-func (e *Engine) insertSub(u *sub) {
-	u.s.restoreGrant(u)
-	e.router.insert(u, nil)
-	u.s.subs.put(u)
-	u.s.noteStanding(u)
-	e.gaugeSub(u, 1)
+// insertSub adds a stored subscription that replaces no other to all tables. s.subMu is held.
+func (s *Session) insertSub(u *sub) {
+	s.restoreGrant(u)
+	s.e.router.insert(u, nil)
+	s.subs.put(u)
+	s.noteStanding(u)
+	s.e.gaugeSub(u, 1)
 }
 
 // dropSub removes the subscription u of s from all tables. s.subMu is held.
-func (e *Engine) dropSub(s *Session, u *sub) {
+func (s *Session) dropSub(u *sub) {
+	e := s.e
 	if u.reader != nil {
 		u.reader.ended.Store(true)
 	}
@@ -571,7 +573,7 @@ func (e *Engine) gaugeSub(u *sub, d int64) {
 }
 
 // cutSub removes the named subscription and reports whether it existed. The caller must call indexSubs afterwards.
-func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
+func (s *Session) cutSub(b *Batch, name string) bool {
 	s.subMu.Lock()
 	u := s.subs.get(name) // compared byte by byte [MQTT-3.10.4-1]
 	if u == nil {
@@ -579,7 +581,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 		return false
 	}
 	s.dropBacklogOf(b, u)
-	e.dropSub(s, u)
+	s.dropSub(u)
 	s.trimPermissions()
 	s.subState.set(subsChanged, true)
 	s.subMu.Unlock()
@@ -587,7 +589,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 	if !s.kind.has(isClient) {
 		return true
 	}
-	for _, h := range e.hooks.Load().unsubscribed {
+	for _, h := range s.e.hooks.Load().unsubscribed {
 		h(s.names(), u.Subscription)
 	}
 	return true
@@ -686,7 +688,7 @@ func (c *Conn) unsubscribeAll(b *Batch, p *packet.Unsubscribe) Next {
 	if failed {
 		b.counts[UnsubscribeError]++
 	}
-	b.e.indexSubs(c.session)
+	b.e.sessions.indexSubs(c.session)
 	answer := ack.Append(nil, c.version)
 	if c.tooLarge(answer) {
 		return c.fail(b, packet.PacketTooLarge)
@@ -715,7 +717,7 @@ func (c *Conn) unsubscribe(b *Batch, name string) packet.ReasonCode {
 			}
 		}
 	}
-	if !b.e.cutSub(b, c.session, prefix+x.Name()) {
+	if !c.session.cutSub(b, prefix+x.Name()) {
 		return packet.NoSubscriptionExisted
 	}
 	return packet.Success
@@ -723,7 +725,7 @@ func (c *Conn) unsubscribe(b *Batch, name string) packet.ReasonCode {
 
 // dropSubs removes all subscriptions of the dead session s and prevents new ones. If there are many, they are removed
 // in the background, and receive nothing in the meantime.
-func (e *Engine) dropSubs(s *Session) {
+func (s *Session) dropSubs() {
 	s.subMu.Lock()
 	s.subState.set(subsClosed, true)
 	subs := s.subs.all()
@@ -738,13 +740,13 @@ func (e *Engine) dropSubs(s *Session) {
 			s.subMu.Lock()
 			for _, u := range some {
 				if s.subs.get(u.name) == u { // otherwise it was removed in the meantime
-					e.dropSub(s, u)
+					s.dropSub(u)
 				}
 			}
 			s.subMu.Unlock()
 		}
 	}
-	if len(subs) <= manyFilters || !e.workers.start(drop) {
+	if len(subs) <= manyFilters || !s.e.workers.start(drop) {
 		drop()
 	}
 }
@@ -761,3 +763,46 @@ func (s *Session) groupNamed(name string) *shareGroup {
 
 // subackRefusal explains the refusal of a subscription to its client.
 const subackRefusal = "another node of the cluster does not acknowledge new subscriptions"
+
+// subCount returns the number of subscriptions. It needs no lock.
+func (s *Session) subCount() int { return int(s.subs.len.Load()) }
+
+// listSubs returns the subscriptions, sorted by name.
+func (s *Session) listSubs() []*sub {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	return s.subs.all()
+}
+
+// findSub returns the named subscription, or nil.
+func (s *Session) findSub(name string) *sub {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	return s.subs.get(name)
+}
+
+// appendSubsAfter appends up to n subscriptions whose names follow name.
+func (s *Session) appendSubsAfter(subs []*sub, name string, n int) []*sub {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	return s.subs.after(name, n, subs)
+}
+
+// eachActiveSub yields the subscriptions that are not suspended. They cannot change during the loop.
+func (s *Session) eachActiveSub(yield func(*sub) bool) {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	slices.Values(s.activeSubs())(yield)
+}
+
+// closeSubs prevents new subscriptions, and removes those for which drops returns true.
+func (s *Session) closeSubs(drops func(*sub) bool) {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	s.subState.set(subsClosed, true)
+	for _, u := range s.subs.all() {
+		if drops(u) {
+			s.dropSub(u)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"math"
+	"strings"
 	"sync"
 	"time"
 
@@ -11,8 +12,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// sessionTable holds all sessions, sorted by client ID.
+// sessionTable holds all sessions, sorted by client ID. A client ID has at most one session, no session in the table is dead, and the
+// weights and gauges follow each change.
+//
+// Its lock also guards what a session remembers of its last login, and the change of a session's connection. A caller may hold
+// Session.subMu, but neither Session.mu nor Conn.mu, unless a method says that r.mu is held.
 type sessionTable struct {
+	e *Engine
+
 	mu         sync.RWMutex
 	tree       ordered.Map[string, *Session]
 	byUser     userIndex
@@ -21,6 +28,10 @@ type sessionTable struct {
 
 	ending    endingConns
 	forcedLog loglimit.Limiter
+}
+
+func (r *sessionTable) init(e *Engine) {
+	r.e, r.tree, r.byUser = e, new(ordered.Tree[string, *Session]), userIndex{}
 }
 
 // number returns the ClientInfo.Connection of a new connection. It is derived from the claim, or without one from the
@@ -42,13 +53,13 @@ const (
 	dimOffline          // 1 while no client is connected
 )
 
-// indexSession adds s to the table or updates its weights. sessions.mu is held.
-func (e *Engine) indexSession(s *Session) {
-	e.sessions.tree.Set(s.clientID, s, s.weights())
+// index adds s to the table or updates its weights. r.mu is held.
+func (r *sessionTable) index(s *Session) {
+	r.tree.Set(s.clientID, s, s.weights())
 	if s.kind == kindOutbox { // one that was restored or adopted needs a consumer
-		e.scheduler.Notify()
+		r.e.scheduler.Notify()
 	}
-	e.gaugeSessions()
+	r.gauge()
 }
 
 func (s *Session) weights() (w ordered.Weights) {
@@ -65,64 +76,76 @@ func (s *Session) weights() (w ordered.Weights) {
 	return w
 }
 
-// gaugeSessions updates the gauges of sessions and connections. sessions.mu is held.
-func (e *Engine) gaugeSessions() {
-	t := e.sessions.tree
-	e.gauges.sessions.set(t.Total(dimSession))
-	e.gauges.connections.set(t.Total(dimConnected))
-	e.gauges.persistent.set(int64(e.sessions.persistent))
+// gauge updates the gauges of sessions and connections. r.mu is held.
+func (r *sessionTable) gauge() {
+	t := r.tree
+	r.e.gauges.sessions.set(t.Total(dimSession))
+	r.e.gauges.connections.set(t.Total(dimConnected))
+	r.e.gauges.persistent.set(int64(r.persistent))
 }
 
-// register adds a new session to the table. sessions.mu is held.
-func (e *Engine) register(s *Session) {
+// register adds a new session to the table. r.mu is held.
+func (r *sessionTable) register(s *Session) {
 	if !s.cleanStart && s.kind.has(isClient) {
-		e.sessions.persistent++
+		r.persistent++
 	}
-	if previous, exists := e.sessions.tree.Get(s.clientID); exists {
-		e.sessions.byUser.remove(previous)
+	if previous, exists := r.tree.Get(s.clientID); exists {
+		r.byUser.remove(previous)
 	}
-	e.sessions.byUser.add(s)
-	e.indexSession(s)
+	r.byUser.add(s)
+	r.index(s)
 }
 
-// unregister removes a session from the table. sessions.mu is held.
-func (e *Engine) unregister(s *Session) {
-	e.held.drop(s)
-	if removed, existed := e.sessions.tree.Delete(s.clientID); existed {
-		e.sessions.byUser.remove(removed)
+// unregister removes a session from the table. r.mu is held.
+func (r *sessionTable) unregister(s *Session) {
+	r.e.held.drop(s)
+	if removed, existed := r.tree.Delete(s.clientID); existed {
+		r.byUser.remove(removed)
 	}
 	if !s.cleanStart && s.kind.has(isClient) {
-		e.sessions.persistent--
+		r.persistent--
 	}
-	e.gaugeSessions()
+	r.gauge()
 }
 
 // kill marks s as dead and removes it from the table. The caller then releases what it holds. sessions.mu and s.mu are held.
-func (e *Engine) kill(s *Session) {
+func (s *Session) kill() {
 	s.dead = true
-	e.durable.end(s)
-	e.unregister(s)
+	s.e.durable.end(s)
+	s.e.sessions.unregister(s)
 }
 
-// killIf is kill for a session that has neither ended nor moved away, if due returns true. It reports whether it has ended s.
-func (e *Engine) killIf(b *Batch, s *Session, due func(recordEdit) bool) bool {
-	e.sessions.mu.Lock()
-	defer e.sessions.mu.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.dead || s.isStub() || !due(recordEdit{editOf(b, s)}) {
-		return false
-	}
-	e.kill(s)
-	return true
+// killIf is Session.kill for a session that has neither ended nor moved away, if due returns true. It reports whether it has ended s.
+func (r *sessionTable) killIf(b *Batch, s *Session, due func(recordEdit) bool) (isKilled bool) {
+	r.updateExclusively(b, s, func(q recordEdit) {
+		isKilled = !q.hasEnded() && !s.isStub() && due(q)
+		if isKilled {
+			s.kill()
+		}
+	})
+	return isKilled
+}
+
+// updateExclusively is Session.update for a change that also concerns the table.
+func (r *sessionTable) updateExclusively(b *Batch, s *Session, f func(recordEdit)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s.edit(b, func(q sessionEdit) { f(recordEdit{q}) })
+}
+
+// update implements Session.update.
+func (r *sessionTable) update(b *Batch, s *Session, f func(recordEdit)) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	s.edit(b, func(q sessionEdit) { f(recordEdit{q}) })
 }
 
 func isOffline(r recordEdit) bool { return r.session.conn.Load() == nil }
 
-// atSessionLimit reports whether Settings.MaxSessions allows no further client session. sessions.mu is held.
-func (e *Engine) atSessionLimit() bool {
-	limit := e.settings.Load().MaxSessions
-	return limit > 0 && int(e.sessions.tree.Total(dimSession)) >= limit
+// isAtLimit reports whether Settings.MaxSessions allows no further client session. r.mu is held.
+func (r *sessionTable) isAtLimit() bool {
+	limit := r.e.settings.Load().MaxSessions
+	return limit > 0 && int(r.tree.Total(dimSession)) >= limit
 }
 
 // A sessionSeed is the initial state of a session that is created without a connection.
@@ -139,6 +162,15 @@ type sessionSeed struct {
 // client ID is in use, or with the error of admit, which is called while no other session can be added.
 func (e *Engine) install(b *Batch, x *sessionSeed, admit func() error) (*Session, error) {
 	s := e.newSession(&x.StoredSession, x.zone)
+	if err := s.install(b, x, admit); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// install gives the new session s the state of x, and makes it reachable.
+func (s *Session) install(b *Batch, x *sessionSeed, admit func() error) error {
+	e := s.e
 	s.expireAt = x.expireAt
 	if x.Will != nil {
 		s.delayWill(restoredWill(x.Will), x.willAt)
@@ -148,8 +180,8 @@ func (e *Engine) install(b *Batch, x *sessionSeed, admit func() error) (*Session
 	}
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
-	if err := e.registerNew(b, s, x, admit); err != nil {
-		return nil, err
+	if err := e.sessions.addNew(b, s, x, admit); err != nil {
+		return err
 	}
 	for i := range x.Subscriptions {
 		if stored := &x.Subscriptions[i]; s.subs.get(stored.Name()) == nil {
@@ -158,12 +190,12 @@ func (e *Engine) install(b *Batch, x *sessionSeed, admit func() error) (*Session
 			s.resumeFeed(u, stored)
 			s.putSub(b, u, nil)
 			s.mu.Unlock()
-			e.insertSub(u)
+			u.s.insertSub(u)
 		}
 	}
 	if len(x.Subscriptions) > 0 {
 		e.gaugeRoutes()
-		e.indexSubs(s)
+		e.sessions.indexSubs(s)
 	}
 	if s.subState.has(subsNeedCheck) { // the rules may have been corrected while it was on its way
 		s.scheduleCheck(laneSoon)
@@ -173,19 +205,41 @@ func (e *Engine) install(b *Batch, x *sessionSeed, admit func() error) (*Session
 			e.setTimer(&s.timer, at)
 		}
 	}
-	return s, nil
+	return nil
 }
 
-// registerNew is the part of install that holds sessions.mu.
-func (e *Engine) registerNew(b *Batch, s *Session, x *sessionSeed, admit func() error) error {
-	e.sessions.mu.Lock()
-	defer e.sessions.mu.Unlock()
-	if _, exists := e.sessions.tree.Get(s.clientID); exists {
+// addNew adds the new session s, unless its client ID is in use or admit fails.
+func (r *sessionTable) addNew(b *Batch, s *Session, x *sessionSeed, admit func() error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, exists := r.tree.Get(s.clientID); exists {
 		return fmt.Errorf("session %.80q: %w", s.clientID, ErrExists)
 	}
 	if err := admit(); err != nil {
 		return err
 	}
+	s.stageAndRegister(b, x)
+	return nil
+}
+
+// addRestored adds a session from the store, and calls finish while the table is still locked.
+func (r *sessionTable) addRestored(s *Session, finish func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.register(s)
+	finish()
+}
+
+// numberRestored returns the ClientInfo.Connection of a connection that ended with the previous process.
+func (r *sessionTable) numberRestored(claim Fence, now int64) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.number(claim, now)
+}
+
+// stageAndRegister stores the new session s, if there is a store, before anybody can find it. sessions.mu is held.
+func (s *Session) stageAndRegister(b *Batch, x *sessionSeed) {
+	e := s.e
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if store := e.durable.store; store != nil {
@@ -201,16 +255,13 @@ func (e *Engine) registerNew(b *Batch, s *Session, x *sessionSeed, admit func() 
 			d.last = b.stage(store.PutRelease(d.number, rel.ID, rel.At))
 		}
 	}
-	e.register(s)
-	return nil
+	e.sessions.register(s)
 }
 
 // setConn sets the connection of s, which may be nil. s.mu is held.
 func (s *Session) setConn(c *Conn) {
 	if old := s.conn.Load(); old != nil {
-		old.mu.Lock()
-		s.delivered += old.sent.delivered
-		old.mu.Unlock()
+		s.delivered += old.countDelivered()
 		editOf(nil, s).noteBacklog(old)
 		s.carried = int32(s.queue.Len())
 	}
@@ -223,8 +274,8 @@ func (s *Session) setConn(c *Conn) {
 }
 
 // leave detaches c from its session. over reports that the session ends. w is the will to publish now, or nil.
-func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *will) {
-	r := &e.sessions
+func (r *sessionTable) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *will) {
+	e := r.e
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s = c.session; s == nil {
@@ -232,18 +283,21 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *w
 	}
 	r.ending.add(c)
 	e.revocation.spellings.remove(c)
-	defer func() {
-		if w != nil { // before the client can connect again
-			e.waitingWills.enter(w)
-		}
-	}()
-	c.mu.Lock()
-	expiry := c.expiry
-	w, c.will = c.will, nil
-	c.mu.Unlock()
+	w, expiry := c.takeWill()
 	if x.noWill {
 		w = nil
 	}
+	over, w = s.detach(b, c, x, w, expiry)
+	if w != nil { // before the client can connect again
+		e.waitingWills.enter(w)
+	}
+	return s, over, w
+}
+
+// detach ends s, or makes it wait for its client, because its connection c has ended with the will w and an expiry interval. due is w,
+// unless s keeps it for later. sessions.mu is held.
+func (s *Session) detach(b *Batch, c *Conn, x ending, w *will, expiry uint32) (over bool, due *will) {
+	e := s.e
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if x.keepSession {
@@ -259,10 +313,10 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *w
 	s.expiry = expiry
 	over = expiry == 0 || x.endSession && (x.reason != ReasonShutdown || s.persisted.Load() == nil)
 	if over {
-		e.kill(s)
-		return s, true, w
+		s.kill()
+		return true, w
 	}
-	e.indexSession(s)
+	e.sessions.index(s)
 	if s.kind == kindLink && s.queue.QoS0() > 0 { // a node that is down gets no QoS 0 messages
 		s.discard(b, func(p *slot) bool {
 			if p.QoS == 0 {
@@ -294,23 +348,24 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, over bool, w *w
 		}
 		d.last = b.stage(e.durable.store.Begun(d.number, d.mayHaveBegun()))
 	}
-	return s, false, w
+	return false, w
 }
 
 // expire ends an expired session, unless its client has reconnected.
-func (e *Engine) expire(b *Batch, s *Session) {
-	if e.killIf(b, s, func(r recordEdit) bool { return isOffline(r) && s.expireAt != 0 && s.expireAt <= b.now }) {
+func (s *Session) expire(b *Batch) {
+	if s.e.sessions.killIf(b, s, func(r recordEdit) bool { return isOffline(r) && s.expireAt != 0 && s.expireAt <= b.now }) {
 		b.counts[SessionsDropped]++
-		e.terminate(b, s, ReasonExpired)
+		s.terminate(b, ReasonExpired)
 	}
 }
 
 // terminate releases everything that a dead session holds. The session has already left the table.
-func (e *Engine) terminate(b *Batch, s *Session, reason string) {
+func (s *Session) terminate(b *Batch, reason string) {
+	e := s.e
 	e.wheel.Stop(&s.timer)
 	s.leaveGroups(b)
 	if !e.losses.countLateMessages(b, s) {
-		e.dropSubs(s)
+		s.dropSubs()
 	}
 
 	s.mu.Lock()
@@ -364,10 +419,58 @@ func (e *Engine) homed(id string) *Session {
 	if !kindOf(id).has(hasHome) {
 		return nil
 	}
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	s, _ := e.sessions.tree.Get(id)
+	return e.sessions.get(id)
+}
+
+// get returns the session with an ID, of any kind, or nil.
+func (r *sessionTable) get(id string) *Session {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	s, _ := r.tree.Get(id)
 	return s
+}
+
+// list returns the sessions of a kind, sorted by ID. All their IDs begin with prefix.
+func (r *sessionTable) list(kind sessionKind, prefix string) (all []*Session) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for id, s := range r.tree.Ascend(anyWeight, prefix) {
+		if !strings.HasPrefix(id, prefix) {
+			break
+		}
+		if s.kind == kind {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// nameOf returns the client ID of s, and the username of its last connection.
+func (r *sessionTable) nameOf(s *Session) ClientName {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return ClientName{s.clientID, s.username, s.hasUsername}
+}
+
+// clientOf returns the connection of s, and the login of its last one. Either may be nil.
+func (r *sessionTable) clientOf(s *Session) (*Conn, *login) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return s.conn.Load(), s.lastLogin
+}
+
+// epochOf returns the epoch of the link session s.
+func (r *sessionTable) epochOf(s *Session) string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return s.link.epoch
+}
+
+// hasAttached reports whether c has got a session. If c has ended, the answer is final, because open checks that under the same lock.
+func (r *sessionTable) hasAttached(c *Conn) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return c.session != nil
 }
 
 // connOf returns the connection of a client, or nil.
@@ -380,16 +483,15 @@ func (e *Engine) connOf(id string) *Conn {
 
 // drop ends s if it is offline.
 func (e *Engine) drop(b *Batch, s *Session, reason string) {
-	if e.killIf(b, s, isOffline) {
-		e.terminate(b, s, reason)
+	if e.sessions.killIf(b, s, isOffline) {
+		s.terminate(b, reason)
 	}
 }
 
 const anyWeight = ordered.Any
 
 // page returns up to limit sessions that have the weight dim, starting at offset, and their total number.
-func (e *Engine) page(dim, offset, limit int) (some []*Session, total int) {
-	r := &e.sessions
+func (r *sessionTable) page(dim, offset, limit int) (some []*Session, total int) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	t := r.tree
@@ -411,11 +513,11 @@ func (e *Engine) page(dim, offset, limit int) (some []*Session, total int) {
 	return some, total
 }
 
-// sessionsFrom returns the next chunk of sessions in client ID order, starting at id. It returns none at the end.
-func (e *Engine) sessionsFrom(id string) (some []*Session) {
-	e.sessions.mu.RLock()
-	defer e.sessions.mu.RUnlock()
-	for _, s := range e.sessions.tree.Ascend(anyWeight, id) {
+// chunkFrom returns the next chunk of sessions in client ID order, starting at id. It returns none at the end.
+func (r *sessionTable) chunkFrom(id string) (some []*Session) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, s := range r.tree.Ascend(anyWeight, id) {
 		if some = append(some, s); len(some) == 1000 {
 			break
 		}
@@ -425,7 +527,7 @@ func (e *Engine) sessionsFrom(id string) (some []*Session) {
 
 // eachChunk calls f for every session in the table, with one Batch for each chunk. No lock is held.
 func (e *Engine) eachChunk(f func(*Batch, *Session)) {
-	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
+	for some := e.sessions.chunkFrom(""); len(some) > 0; some = e.sessions.chunkFrom(some[len(some)-1].clientID + "\x00") {
 		b := e.borrowBatch()
 		for _, s := range some {
 			f(b, s)

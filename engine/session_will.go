@@ -162,9 +162,7 @@ func (e *Engine) hasAccessRules() bool {
 func (v sessionView) willSize() int {
 	w := v.session.will
 	if c := v.session.conn.Load(); c != nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		w = c.will
+		w = c.currentWill()
 	}
 	if w == nil {
 		return 0
@@ -178,9 +176,7 @@ func (s *Session) willOf() (*will, *ClientInfo) {
 	c := s.conn.Load()
 	w := s.will
 	if c != nil {
-		c.mu.Lock()
-		w = c.will
-		c.mu.Unlock()
+		w = c.currentWill()
 	}
 	if w == nil || w.local {
 		return nil, nil

@@ -187,12 +187,16 @@ func (b *Batch) recordWill(w *will, f Fence) bool {
 	x := &StoredSession{Number: du.sessions.Add(1), ClientID: w.clientID, Fence: f, Will: &StoredWill{Message: w.m, Author: w.info}}
 	w.record = x
 	du.live.Add(sizeSession)
-	l := &e.lostConns
+	e.lostConns.putRecord(b, x)
+	return true
+}
+
+// putRecord lists and stages a connection record in one step, so that a rewrite cannot miss it.
+func (l *lostConnections) putRecord(b *Batch, x *StoredSession) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.addRecord(x)
-	b.stage(du.store.PutSession(x.Number, x))
-	return true
+	b.stage(l.e.durable.store.PutSession(x.Number, x))
 }
 
 // isWaitingWill reports whether x is the record of a will whose connection has already been reported as ended.

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -21,7 +23,7 @@ type heldWill struct {
 
 // hold takes the will from a session that is being restored. The will stays in the store.
 func (h *heldWills) hold(s *Session) {
-	if s.will == nil {
+	if !s.hasDelayedWill() {
 		return
 	}
 	h.mu.Lock()
@@ -29,10 +31,18 @@ func (h *heldWills) hold(s *Session) {
 	if h.m == nil {
 		h.m = map[*Session]heldWill{}
 	}
-	h.m[s] = heldWill{s.will, s.willAt}
+	h.m[s] = s.surrenderWill()
 	h.n.Add(1)
+}
+
+func (s *Session) hasDelayedWill() bool { return s.will != nil }
+
+// surrenderWill takes the will from a session that no other goroutine can reach yet.
+func (s *Session) surrenderWill() heldWill {
+	held := heldWill{s.will, s.willAt}
 	s.will.hold()
 	s.will, s.willAt = nil, 0
+	return held
 }
 
 // of returns the held will of s.
@@ -65,9 +75,7 @@ func (h *heldWills) drop(s *Session) (heldWill, bool) {
 // sessions.mu is held.
 func (h *heldWills) giveBack(s *Session) {
 	if held, ok := h.drop(s); ok && (h.private || s.e.homes.registry() == nil) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.delayWill(held.w, held.at)
+		s.edit(nil, func(sessionEdit) { s.delayWill(held.w, held.at) })
 	}
 }
 
@@ -78,7 +86,7 @@ func (e *Engine) ReleaseWill(clientID string, f Fence, publish bool) {
 		return
 	}
 	if s := e.sessionOf(clientID); s != nil && s.status().fence == f {
-		e.endHold(s, publish)
+		s.endHold(publish)
 	}
 }
 
@@ -87,36 +95,37 @@ func (e *Engine) HoldsWills() bool { return e.held.n.Load() > 0 }
 
 // ReleaseWills is like [Engine.ReleaseWill] for all sessions.
 func (e *Engine) ReleaseWills(publish bool) {
-	e.held.mu.Lock()
-	all := make([]*Session, 0, len(e.held.m))
-	for s := range e.held.m {
-		all = append(all, s)
-	}
-	e.held.mu.Unlock()
-	for _, s := range all {
-		e.endHold(s, publish)
+	for _, s := range e.held.sessions() {
+		s.endHold(publish)
 	}
 }
 
-func (e *Engine) endHold(s *Session, publish bool) {
+// sessions returns the sessions whose wills are held.
+func (h *heldWills) sessions() []*Session {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Collect(maps.Keys(h.m))
+}
+
+func (s *Session) endHold(publish bool) {
+	e := s.e
 	if e.guest != nil || e.halted.Load() { // the will stays in the journal
 		return
 	}
 	b := e.borrowBatch()
 	defer b.release()
-	e.sessions.mu.RLock()
-	s.mu.Lock()
-	h, held := e.held.drop(s)
-	live := held && !s.dead && s.conn.Load() == nil && s.will == nil
-	if live && publish {
-		s.delayWill(h.w, h.at)
-		e.setTimer(&s.timer, s.willAt)
-	}
-	if live {
-		s.putSession(b)
-	}
-	s.mu.Unlock()
-	e.sessions.mu.RUnlock()
+	var live bool
+	s.update(b, func(recordEdit) {
+		h, held := e.held.drop(s)
+		live = held && !s.dead && s.conn.Load() == nil && s.will == nil
+		if live && publish {
+			s.delayWill(h.w, h.at)
+			e.setTimer(&s.timer, s.willAt)
+		}
+		if live {
+			s.putSession(b)
+		}
+	})
 	if live && publish {
 		e.homes.renewPresence(s)
 	}

@@ -84,7 +84,7 @@ func (e *Engine) SetGroupStrategies(byGroup map[string]SharedStrategy) error {
 	}
 	byGroup = maps.Clone(byGroup)
 	e.shares.strategies.Store(&byGroup)
-	e.applyStrategies()
+	e.router.applyStrategies(e)
 	return nil
 }
 
@@ -100,10 +100,9 @@ func (e *Engine) strategyOf(name string) *SharedStrategy {
 }
 
 // applyStrategies gives the existing groups their current strategies.
-func (e *Engine) applyStrategies() {
+func (r *router) applyStrategies(e *Engine) {
 	b := e.borrowBatch()
 	defer b.release()
-	r := &e.router
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for g := range r.groups {
@@ -354,14 +353,14 @@ func (g *shareGroup) choose(b *Batch, k *fanout, f memberFilter) (*sub, memberRa
 	return u, rank
 }
 
-// deliverShared delivers the message of k to one of the members of g that f admits [MQTT-4.8.2-3].
-func (b *Batch) deliverShared(k *fanout, g *shareGroup, f memberFilter) bool {
+// deliver delivers the message of k to one of the members of g that f admits [MQTT-4.8.2-3].
+func (g *shareGroup) deliver(b *Batch, k *fanout, f memberFilter) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return b.deliverSharedLocked(k, g, f)
 }
 
-// deliverSharedLocked is deliverShared with g.mu held.
+// deliverSharedLocked is shareGroup.deliver with g.mu held.
 func (b *Batch) deliverSharedLocked(k *fanout, g *shareGroup, f memberFilter) bool {
 	if g.isStale() {
 		b.balance(g, false)
@@ -438,6 +437,10 @@ func (b *Batch) redispatch(s *Session, sl slot, reason string) bool {
 	// The group of the slot is outdated if it has been empty since the message was queued.
 	was := groupOf(&sl)
 	g := cmp.Or(b.e.router.groupOf(was.node.filter, was.name), was)
+	return g.redispatch(b, s, sl, reason)
+}
+
+func (g *shareGroup) redispatch(b *Batch, s *Session, sl slot, reason string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return b.redispatchLocked(&b.fanout, g, s, sl, reason)
@@ -495,16 +498,17 @@ func (s *Session) leaveGroups(b *Batch) {
 		return
 	}
 	s.announceLeaving(b)
-	s.subMu.Lock()
-	subs := s.subs.all()
-	s.subMu.Unlock()
-	for _, u := range subs {
+	for _, u := range s.listSubs() {
 		if g := u.group; g != nil {
-			g.mu.Lock()
-			b.evacuate(g, s)
-			g.mu.Unlock()
+			g.evacuate(b, s)
 		}
 	}
+}
+
+func (g *shareGroup) evacuate(b *Batch, s *Session) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	b.evacuate(g, s)
 }
 
 // subscription returns the filter with which members subscribe to g, or the control message name for a pseudo group.

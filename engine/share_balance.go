@@ -86,9 +86,8 @@ func (s *Session) hasUnsentInMemory(g *shareGroup) bool {
 	return int64(s.shared.Load())*int64(s.queue.InMemory()) <= maxBacklogSearch && s.queue.FirstOf(g.handle()) != nil
 }
 
-// hasPages reports whether the backlog of the holder h continues in pages or behind them, and whether those can be read.
-func (h *sub) hasPages() (paged, readable bool) {
-	s := h.s
+// hasPagesOf reports whether the backlog of the holder h continues in pages or behind them, and whether those can be read.
+func (s *Session) hasPagesOf(h *sub) (paged, readable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.queue.Paged().Pages == 0 || !s.queue.HasBehindHead(h.group.handle(), h.name) {
@@ -131,7 +130,7 @@ func (s *Session) takeBacklog(x backlogSearch, visit func(*slot) queue.Verdict) 
 // requestSearch has the next pages that x needs read. Loading the first pages is preferred, because it rewrites none. The group's mu
 // and s.mu are held.
 func (s *Session) requestSearch(x backlogSearch) {
-	s.e.watch(x.group) // a load notifies only the groups that the session is still a member of
+	s.e.shares.watch(s.e, x.group) // a load notifies only the groups that the session is still a member of
 	s.readAhead()
 	if !s.pages.loading && s.e.time() >= s.pages.searchAt {
 		s.pages.search = &x
@@ -329,7 +328,7 @@ func (b *Batch) joinPagedBacklog(k *fanout, g *shareGroup, f memberFilter) bool 
 		return false
 	}
 	if g.hasIdle { // no acknowledgment will make that member look again
-		b.e.watch(g)
+		b.e.shares.watch(b.e, g)
 	}
 	h := g.newestHolder(k, &f, rankOffline)
 	return h != nil && b.offer(k, offer{to: h, need: needSpace})
@@ -354,7 +353,7 @@ func (b *Batch) saturate(g *shareGroup) {
 	if !g.saturated {
 		b.e.router.change(g, func() { g.saturated = true })
 	}
-	b.e.watch(g)
+	b.e.shares.watch(b.e, g)
 }
 
 // announceBacklog tells the other nodes whether a client here holds messages of a group that keeps an order. While no
@@ -401,7 +400,7 @@ func (b *Batch) noteBacklog(g *shareGroup, u *sub) {
 	if u.s.kind != kindLink && (connected || g.allBusy && g.hasConnectedMember()) {
 		b.saturate(g)
 	}
-	b.e.watch(g)
+	b.e.shares.watch(b.e, g)
 }
 
 // addHolder makes u the newest holder, unless it is a holder already. g.mu is held, or the engine is being restored.
@@ -415,9 +414,8 @@ func (g *shareGroup) addHolder(u *sub) {
 // renewHolder makes u a holder if its session has unsent messages of g. It takes the place of an earlier subscription of
 // that session. g.mu is held.
 func (g *shareGroup) renewHolder(u *sub) {
-	u.s.mu.Lock()
-	holds := u.s.hasUnsent(u)
-	u.s.mu.Unlock()
+	var holds bool
+	u.s.view(func(sessionView) { holds = u.s.hasUnsent(u) })
 	if !holds {
 		return
 	}
@@ -462,62 +460,80 @@ func (b *Batch) balanceGroups() {
 		b.fireHooks()
 	}
 	for i := 0; i < len(b.members); i++ {
-		u, g := b.members[i], b.members[i].group
-		g.mu.Lock()
-		g.renewHolder(u)
-		if len(g.holders) > 0 || g.backlog || g.sort.isRunning() { // otherwise the next message does it
-			b.balance(g, true)
-		}
-		g.mu.Unlock()
+		b.members[i].group.memberChanged(b, b.members[i])
 	}
 	for i := 0; i < len(b.ready); i++ {
-		u, g := b.ready[i], b.ready[i].group
-		g.mu.Lock()
-		u.busy, g.allBusy = false, false
-		if !g.applied.keepsOrder() || g.sort.isRunning() {
-			b.balance(g, false)
-		}
-		g.mu.Unlock()
+		b.ready[i].group.memberReady(b, b.ready[i])
 	}
 	clear(b.members)
 	clear(b.ready)
 	b.members, b.ready = b.members[:0], b.ready[:0]
 }
 
+// memberChanged balances g after its member u has joined, connected or disconnected.
+func (g *shareGroup) memberChanged(b *Batch, u *sub) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.renewHolder(u)
+	if len(g.holders) > 0 || g.backlog || g.sort.isRunning() { // otherwise the next message does it
+		b.balance(g, true)
+	}
+}
+
+// memberReady balances g after its busy member u has got room.
+func (g *shareGroup) memberReady(b *Batch, u *sub) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	u.busy, g.allBusy = false, false
+	if !g.applied.keepsOrder() || g.sort.isRunning() {
+		b.balance(g, false)
+	}
+}
+
 // watch makes tickShares visit g. g.mu is held.
-func (e *Engine) watch(g *shareGroup) {
+func (x *shares) watch(e *Engine, g *shareGroup) {
 	if g.watched {
 		return
 	}
 	g.watched = true
-	e.shares.mu.Lock()
-	defer e.shares.mu.Unlock()
-	e.shares.watched = append(e.shares.watched, g)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.watched = append(x.watched, g)
 	e.resumeTicks()
+}
+
+// takeWatched returns the groups that the next tick visits, and empties that list.
+func (x *shares) takeWatched() []*shareGroup {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	groups := x.watched
+	x.watched = nil
+	return groups
 }
 
 // tickShares does what no event triggers: it passes backlogs to other nodes, repeats postponed balances, and withdraws
 // the state saturated. A group's state therefore changes at most twice per tick, however much its load varies.
 func (e *Engine) tickShares() {
-	e.shares.mu.Lock()
-	groups := e.shares.watched
-	e.shares.watched = nil
-	e.shares.mu.Unlock()
+	groups := e.shares.takeWatched()
 	if len(groups) == 0 {
 		return
 	}
 	b := e.borrowBatch()
 	defer b.release()
 	for _, g := range groups {
-		g.mu.Lock()
-		g.watched = false
-		b.balance(g, true)
-		if g.saturated && g.isSaturated() {
-			e.watch(g)
-		} else if g.saturated {
-			e.router.change(g, func() { g.saturated = false })
-		}
-		g.mu.Unlock()
+		g.tick(b)
+	}
+}
+
+func (g *shareGroup) tick(b *Batch) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.watched = false
+	b.balance(g, true)
+	if g.saturated && g.isSaturated() {
+		b.e.shares.watch(b.e, g)
+	} else if g.saturated {
+		b.e.router.change(g, func() { g.saturated = false })
 	}
 }
 
@@ -565,7 +581,7 @@ func (b *Batch) balance(g *shareGroup, toNodes bool) {
 	// A full store frees space only if its messages are consumed, so they still pass to the members that have room.
 	full := e.isStoreFull()
 	if store := e.durable.store; store != nil && store.Err() != nil {
-		e.watch(g)
+		e.shares.watch(e, g)
 		if !full {
 			return
 		}
@@ -576,10 +592,10 @@ func (b *Batch) balance(g *shareGroup, toNodes bool) {
 	}
 	var served []*Session
 	g.dropHolders(func(h *sub) bool {
-		return !g.onDisk && (b.relieve(g, h) || !g.onDisk && !full && b.rehouse(g, h, toNodes) || toNodes && b.passToNode(g, h, &served))
+		return !g.onDisk && (b.relieve(g, h) || !g.onDisk && !full && b.rehouse(g, h, toNodes) || toNodes && g.passToNode(b, h, &served))
 	})
 	if len(g.holders) > 0 && (e.links.on.Load() && g.hasNodes() || e.hold.Load() != nil) {
-		e.watch(g)
+		e.shares.watch(e, g)
 	}
 }
 
@@ -622,8 +638,7 @@ func (g *shareGroup) dropHolders(done func(h *sub) bool) {
 
 // isDrained reports whether the holder h needs no help with its messages of g. A connected node never does, because it
 // takes them at once and balances them itself.
-func (h *sub) isDrained(g *shareGroup) bool {
-	s := h.s
+func (s *Session) isDrained(h *sub, g *shareGroup) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.hasUnsent(h) || s.kind == kindLink && s.conn.Load() != nil || !g.applied.keepsOrder() && s.hasRoom(s.policy())
@@ -631,7 +646,7 @@ func (h *sub) isDrained(g *shareGroup) bool {
 
 // relieve passes as much of the backlog of h to local members as they have room for. It reports whether nothing is left. g.mu is held.
 func (b *Batch) relieve(g *shareGroup, h *sub) (drained bool) {
-	if h.isDrained(g) {
+	if h.s.isDrained(h, g) {
 		return true
 	}
 	f := memberFilter{not: []*Session{h.s}, noNodes: true, ready: true}
@@ -640,14 +655,14 @@ func (b *Batch) relieve(g *shareGroup, h *sub) (drained bool) {
 		if u == nil {
 			break
 		}
-		if b.passRun(h, offer{to: u, need: needRoom}, queue.MaxOpen) {
+		if h.s.passRun(b, h, offer{to: u, need: needRoom}, queue.MaxOpen) {
 			return true
 		}
 		if !u.busy {
 			f.not, g.hasIdle = append(f.not, u.s), true
 		}
 	}
-	_, g.onDisk = h.hasPages() // members take it from there, which saves writing it again
+	_, g.onDisk = h.s.hasPagesOf(h) // members take it from there, which saves writing it again
 	return false
 }
 
@@ -665,7 +680,7 @@ func (b *Batch) rehouse(g *shareGroup, h *sub, all bool) (drained bool) {
 			break
 		}
 		f.not = append(f.not, u.s)
-		drained = b.passRun(h, offer{to: u, need: needSpace}, -1)
+		drained = h.s.passRun(b, h, offer{to: u, need: needSpace}, -1)
 		b.noteBacklog(g, u)
 	}
 	return drained
@@ -673,29 +688,35 @@ func (b *Batch) rehouse(g *shareGroup, h *sub, all bool) (drained bool) {
 
 // passToNode passes a part of the backlog of h to a node that has room and is not yet in served. It leaves half if h is
 // connected, because the other node may be the slower one. It reports whether nothing is left. g.mu is held.
-func (b *Batch) passToNode(g *shareGroup, h *sub, served *[]*Session) (drained bool) {
+func (g *shareGroup) passToNode(b *Batch, h *sub, served *[]*Session) (drained bool) {
 	u, _ := g.pick(b, nil, &memberFilter{not: *served, onlyNodes: true, ready: true})
 	if u == nil || !crosses(h.Filter) || !g.mayPassToNode(b.now) {
 		return false
 	}
 	*served = append(*served, u.s)
-	h.s.mu.Lock()
-	n := h.s.queue.Len()
-	if c := h.s.conn.Load(); c != nil && n > 0 {
-		// What only waits for its commit stays. Two nodes could otherwise pass it back and forth before either sends it.
-		if p := h.s.queue.Front(); p != nil && p.Seq != 0 && p.QoS == 2 {
-			n -= min(n, max(h.s.openMax(c, h.s.policy())-h.s.window.Live(), 0))
-		}
-		n = (n + 1) / 2
-	}
-	h.s.mu.Unlock()
+	n := h.s.countPassable()
 	g.node.mu.Lock()
 	rationed := !u.persistent && h.isPersistent()
 	g.node.mu.Unlock()
 	if rationed {
 		n = min(n, g.nextRation(b.now))
 	}
-	return b.passRun(h, offer{to: u, need: needRoom}, min(n, maxPassToNode))
+	return h.s.passRun(b, h, offer{to: u, need: needRoom}, min(n, maxPassToNode))
+}
+
+// countPassable returns how many of its queued messages s would pass to another node.
+func (s *Session) countPassable() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n, c := s.queue.Len(), s.conn.Load()
+	if c == nil || n == 0 {
+		return n
+	}
+	// What only waits for its commit stays. Two nodes could otherwise pass it back and forth before either sends it.
+	if p := s.queue.Front(); p != nil && p.Seq != 0 && p.QoS == 2 {
+		n -= min(n, max(s.openMax(c, s.policy())-s.window.Live(), 0))
+	}
+	return (n + 1) / 2
 }
 
 // A node that has room again within rationPeriod gets twice as many messages, and any other half as many.
@@ -715,23 +736,21 @@ func (g *shareGroup) nextRation(now int64) int {
 
 // passRun passes up to n messages from the front of the backlog of h until the member declines, or all of them if n is
 // negative. It skips those that the member cannot take, and reports whether nothing is left. The group's mu is held.
-func (b *Batch) passRun(h *sub, o offer, n int) (drained bool) {
-	from, to, g := h.s, o.to.s, h.group
-	if from == to {
+func (s *Session) passRun(b *Batch, h *sub, o offer, n int) (drained bool) {
+	to, g := o.to.s, h.group
+	if s == to {
 		return false
 	}
-	g.node.mu.Lock()
-	limit := o.to.sizeLimit()
-	g.node.mu.Unlock()
+	limit := g.sizeLimitOf(o.to)
 	// Sessions have no lock order, so never wait for one while holding the other.
-	for from.mu.Lock(); !to.mu.TryLock(); from.mu.Lock() {
-		from.mu.Unlock()
+	for s.mu.Lock(); !to.mu.TryLock(); s.mu.Lock() {
+		s.mu.Unlock()
 		to.awaitLock()
 	}
-	defer from.mu.Unlock()
+	defer s.mu.Unlock()
 	defer to.mu.Unlock()
 	search := searchUpTo(h, limit).within(to.permissions.Load())
-	drained = from.takeBacklog(search, func(p *slot) queue.Verdict {
+	drained = s.takeBacklog(search, func(p *slot) queue.Verdict {
 		switch {
 		case n == 0 || b.e.hold.Load() != nil:
 			return queue.Stopped
@@ -739,27 +758,34 @@ func (b *Batch) passRun(h *sub, o offer, n int) (drained bool) {
 			return queue.Ignored
 		case p.QoS == 0 && to.conn.Load() == nil:
 			return queue.Skipped
-		case !b.pass(from, p, o):
+		case !s.pass(b, p, o):
 			return queue.Stopped
 		}
 		n--
 		return queue.Taken
 	})
-	to.considerGrowth(b.now, from)
-	from.afterPass(b)
-	return drained && (search.sort == 0 || !from.hasUnsent(h))
+	to.considerGrowth(b.now, s)
+	s.afterPass(b)
+	return drained && (search.sort == 0 || !s.hasUnsent(h))
 }
 
-// redistribute passes the unsent messages that x looks for to the members that they belong to, and reports whether none is left.
+// sizeLimitOf is sub.sizeLimit for a member of g.
+func (g *shareGroup) sizeLimitOf(u *sub) int {
+	g.node.mu.Lock()
+	defer g.node.mu.Unlock()
+	return u.sizeLimit()
+}
+
+// redistribute passes the unsent messages of s that x looks for to the members that they belong to, and reports whether none is left.
 // offerTo returns the offer for such a member. The group's mu is held.
-func (b *Batch) redistribute(x backlogSearch, offerTo func(*sub) offer) (sorted bool) {
-	from, g := x.holder, x.group
+func (s *Session) redistribute(b *Batch, x backlogSearch, offerTo func(*sub) offer) (sorted bool) {
+	g := x.group
 	for {
 		var locked *Session     // a session that could not be locked
 		var declined []*Session // their later messages stay too, to keep their order
-		from.mu.Lock()
-		throttled := from.queue.Paged().Pages > 0
-		sorted = from.dead || from.takeBacklog(x, func(p *slot) queue.Verdict {
+		s.mu.Lock()
+		throttled := s.queue.Paged().Pages > 0
+		sorted = s.dead || s.takeBacklog(x, func(p *slot) queue.Verdict {
 			u := x.newOwner(&p.Msg.Message)
 			if u == nil {
 				p.Flags |= queue.Kept
@@ -775,9 +801,9 @@ func (b *Batch) redistribute(x backlogSearch, offerTo func(*sub) offer) (sorted 
 			}
 			defer u.s.mu.Unlock()
 			o := offerTo(u)
-			if o.need == needRoom && u.busy || throttled && u.s.isBehindSort(o) || !b.pass(from, p, o) {
+			if o.need == needRoom && u.busy || throttled && u.s.isBehindSort(o) || !s.pass(b, p, o) {
 				if o.need != needRoom || !u.busy { // no event will say when it can take more
-					b.e.watch(g)
+					b.e.shares.watch(b.e, g)
 				}
 				declined = append(declined, u.s)
 				return queue.Skipped
@@ -787,9 +813,9 @@ func (b *Batch) redistribute(x backlogSearch, offerTo func(*sub) offer) (sorted 
 			}
 			return queue.Taken
 		})
-		from.markSorting(g, !sorted)
-		from.afterPass(b)
-		from.mu.Unlock()
+		s.markSorting(g, !sorted)
+		s.afterPass(b)
+		s.mu.Unlock()
 		if locked == nil {
 			return sorted
 		}
@@ -823,19 +849,19 @@ func (s *Session) afterPass(b *Batch) {
 	}
 }
 
-// pass offers the queued delivery p of the session from to another member. If it returns true, the delivery has ended,
+// pass offers the queued delivery p of s to another member. If it returns true, the delivery has ended,
 // and the caller must remove it from the queue. The group's mu and the locks of both sessions are held.
 //
 // The new delivery is staged before the end of the old one, so a crash can leave both but never neither. A new QoS 2
 // delivery is not sent until both are committed, so the restore can drop one of the two.
-func (b *Batch) pass(from *Session, p *slot, o offer) bool {
+func (s *Session) pass(b *Batch, p *slot, o offer) bool {
 	u, to := o.to, o.to.s
-	if from.dead || to.dead || to.isStub() {
+	if s.dead || to.dead || to.isStub() {
 		return false
 	}
 	if p.Msg.IsExpired(b.now) {
-		b.dropped(from, p.Msg, DropExpired)
-		from.endDelivery(b, p)
+		b.dropped(s, p.Msg, DropExpired)
+		s.endDelivery(b, p)
 		return true
 	}
 	k, z, d, before := &b.passed, to.policy(), u.delivery(), sessionView{to}.newest()
@@ -848,9 +874,9 @@ func (b *Batch) pass(from *Session, p *slot, o offer) bool {
 			k.takeDeclined() // if the member passes it on, it has to visit all nodes again
 		}
 		b.e.noteHandedOn(k, u.group)
-		from.endDelivery(b, p)
+		s.endDelivery(b, p)
 		if p.Seq != 0 && sl.QoS == 2 {
-			to.delayUntilCommitted(before, b.stage(from.storedTo()))
+			to.delayUntilCommitted(before, b.stage(s.storedTo()))
 		}
 		b.counts[SharedRedelivered]++
 	}

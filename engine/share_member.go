@@ -126,7 +126,7 @@ func (r *router) countMember(u *sub, d int32) {
 
 // updateMemberships updates the share groups of s after its client or its node has connected or disconnected. No lock
 // is held.
-func (r *router) updateMemberships(b *Batch, s *Session) {
+func (s *Session) updateMemberships(b *Batch) {
 	if s.shared.Load() == 0 {
 		return
 	}
@@ -134,7 +134,7 @@ func (r *router) updateMemberships(b *Batch, s *Session) {
 	defer s.subMu.Unlock()
 	for _, u := range s.subs.all() {
 		if g := u.group; g != nil {
-			r.change(g, func() { g.updateAttendance(u) })
+			s.e.router.change(g, func() { g.updateAttendance(u) })
 			b.noteMember(u)
 		}
 	}

@@ -53,7 +53,7 @@ func (b *Batch) applyMembers(g *shareGroup) {
 	old, before := *x, g.owners
 	*x, g.owners, g.applied = groupSort{}, nil, strategy
 	g.chosen = nil // the backlog may pass to another member
-	g.dropHolders(func(h *sub) bool { return h.isDrained(g) })
+	g.dropHolders(func(h *sub) bool { return h.s.isDrained(h, g) })
 	if strategy.keepsOrder() {
 		g.owners = g.listOwners()
 		g.planSort(before, old.behind)
@@ -120,7 +120,7 @@ func (g *shareGroup) planSort(before *keyOwners, wasBehind map[*Session]bool) {
 
 func (g *shareGroup) hasPagedBacklog() bool {
 	return slices.ContainsFunc(g.holders, func(h *sub) bool {
-		paged, _ := h.hasPages()
+		paged, _ := h.s.hasPagesOf(h)
 		return paged
 	})
 }
@@ -131,7 +131,7 @@ func (b *Batch) beginSort(g *shareGroup) {
 	x.due, x.number, x.owners = false, b.e.shares.nextSort(), g.owners
 	sticky := g.applied == SharedSticky
 	if sticky {
-		x.owners = b.stickyOwner(g)
+		x.owners = g.stickyOwner(b)
 	}
 	for _, h := range g.holders {
 		connected := h.s.isAttended()
@@ -145,7 +145,7 @@ func (b *Batch) beginSort(g *shareGroup) {
 
 // stickyOwner chooses the member of a sticky group, and returns it as the only owner. A connected holder is preferred, because it has
 // the oldest messages. g.mu is held.
-func (b *Batch) stickyOwner(g *shareGroup) *keyOwners {
+func (g *shareGroup) stickyOwner(b *Batch) *keyOwners {
 	if i := slices.IndexFunc(g.holders, func(h *sub) bool { return h.s.kind != kindLink && h.s.isAttended() }); i >= 0 {
 		g.node.mu.Lock()
 		if h := g.holders[i]; g.lists(h) && (g.sticky == nil || !g.sticky.holds || !g.sticky.available()) {
@@ -173,7 +173,7 @@ func (b *Batch) continueSort(g *shareGroup, full bool) {
 		search := searchAll(h)
 		search.sort, search.owners = x.number, x.owners
 		stays := h.s.kind != kindLink && h.s.isPersistent()
-		return b.redistribute(search, func(u *sub) offer {
+		return search.holder.redistribute(b, search, func(u *sub) offer {
 			if stays && u.s.kind != kindLink && (full || !x.eager && !u.s.isPersistent()) {
 				return offer{to: u, need: needRoom}
 			}
@@ -183,7 +183,7 @@ func (b *Batch) continueSort(g *shareGroup, full bool) {
 	if began && x.keeper != nil && !full {
 		b.moveToKeeper(g)
 	}
-	g.dropHolders(func(h *sub) bool { return h.isDrained(g) })
+	g.dropHolders(func(h *sub) bool { return h.s.isDrained(h, g) })
 	b.announceBacklog(g)
 	if !x.isRunning() {
 		x.behind = nil
@@ -201,16 +201,16 @@ func (b *Batch) moveToKeeper(g *shareGroup) {
 		return
 	}
 	for _, h := range g.holders {
-		if h.s.kind == kindLink || h.s.isPersistent() || h.QoS == 0 || h.isDrained(g) {
+		if h.s.kind == kindLink || h.s.isPersistent() || h.QoS == 0 || h.s.isDrained(h, g) {
 			continue
 		}
-		if paged, _ := h.hasPages(); !paged { // a pass would end at its first page
-			b.passRun(h, offer{to: keeper, need: needNothing}, -1)
+		if paged, _ := h.s.hasPagesOf(h); !paged { // a pass would end at its first page
+			h.s.passRun(b, h, offer{to: keeper, need: needNothing}, -1)
 			b.leaveWithKeeper(g, h)
 		}
 	}
 	if g.sort.isRunning() {
-		b.e.watch(g) // the members are not marked as busy yet
+		b.e.shares.watch(b.e, g) // the members are not marked as busy yet
 	}
 }
 

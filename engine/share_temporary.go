@@ -24,7 +24,7 @@ func (s *Session) isPersistent() bool {
 // storeTemporaryHolders stores the temporary members that queued messages before g had a persistent member. g.mu is held.
 func (b *Batch) storeTemporaryHolders(g *shareGroup) {
 	for _, h := range g.holders {
-		if g.persistentAnywhere && h.QoS > 0 && h.s.persisted.Load() == nil && !h.isDrained(g) {
+		if g.persistentAnywhere && h.QoS > 0 && h.s.persisted.Load() == nil && !h.s.isDrained(h, g) {
 			h.s.edit(b, func(q sessionEdit) { q.storeTemporary() })
 		}
 	}
@@ -110,7 +110,7 @@ func (s *Session) announceLeaving(b *Batch) {
 		}
 	}
 	s.subMu.Unlock()
-	b.e.router.updateMemberships(b, s)
+	s.updateMemberships(b)
 	b.e.links.sendRoutes(b)
 }
 

@@ -185,7 +185,15 @@ func (s *Session) setMemberState(b *Batch, name string, x groupState) bool {
 	if x.weight == 0 {
 		return true
 	}
-	u.node.mu.Lock()
+	u.group.setNodeState(u, x)
+	b.noteMember(u)
+	return true
+}
+
+// setNodeState applies what another node has announced about its member u.
+func (g *shareGroup) setNodeState(u *sub, x groupState) {
+	g.node.mu.Lock()
+	defer g.node.mu.Unlock()
 	u.moved, u.saturated, u.backlog, u.keys = x.weight == movedWeight, x.saturated, x.backlog, &x.members
 	u.persistent, u.maxPacket = x.persistent || x.weight == offlineWeight, x.maxPacket
 	u.offline = u.moved || x.weight == offlineWeight
@@ -193,9 +201,6 @@ func (s *Session) setMemberState(b *Batch, name string, x groupState) bool {
 	if u.offline {
 		weight = 1
 	}
-	u.group.weigh(u, weight)
-	u.group.changes.Add(1)
-	u.node.mu.Unlock()
-	b.noteMember(u)
-	return true
+	g.weigh(u, weight)
+	g.changes.Add(1)
 }

@@ -26,10 +26,13 @@ type adoptions struct {
 // MissingRoom returns how many bytes the store lacks for the largest of these sessions that [Engine.Adopt] or [Engine.AdoptAll] has
 // recently left on its node for that reason, or 0.
 func (e *Engine) MissingRoom(clientIDs ...string) (bytes int64) {
-	a := &e.space.adoptions
+	return e.space.adoptions.missingFor(clientIDs, e.time())
+}
+
+func (a *adoptions) missingFor(clientIDs []string, now int64) (bytes int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if e.time() >= a.until {
+	if now >= a.until {
 		a.missing = nil
 	}
 	for _, id := range clientIDs {
@@ -40,13 +43,7 @@ func (e *Engine) MissingRoom(clientIDs ...string) (bytes int64) {
 
 // fits reports whether the store has room for a session of the given size besides those that are on their way. reserving is held.
 func (a *adoptions) fits(e *Engine, clientID string, size int64) bool {
-	e.moves.mu.Lock()
-	for _, s := range e.moves.arriving {
-		if mv := s.moving.Load(); mv != nil && mv.in != nil && !s.hasArrived() {
-			size += mv.in.size
-		}
-	}
-	e.moves.mu.Unlock()
+	size += e.moves.arrivingSize()
 	missing := e.missingDisk(size + e.expectedDisk())
 	if missing <= 0 || e.space.isSmallTenant(clientID, size) {
 		return true
@@ -58,6 +55,24 @@ func (a *adoptions) fits(e *Engine, clientID string, size int64) bool {
 	}
 	a.missing[clientID] = missing
 	return false
+}
+
+// arrivingSize returns the size of the sessions that are on their way here.
+func (m *moves) arrivingSize() (size int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.arriving {
+		if mv := s.moving.Load(); mv != nil && mv.in != nil && !s.hasArrived() {
+			size += mv.in.size
+		}
+	}
+	return size
+}
+
+// reserve is fits, and keeps other adoptions from being checked until release is called, by which time the arrival must be listed.
+func (a *adoptions) reserve(e *Engine, clientID string, size int64) (fits bool, release func()) {
+	a.reserving.Lock()
+	return a.fits(e, clientID, size), a.reserving.Unlock
 }
 
 // isSmallTenant reports whether a client has a tenant that, with size more bytes, still takes far less than its share of the store.
@@ -104,10 +119,10 @@ func (e *Engine) RetainedMemory() int64 {
 // [Engine.AdoptionSize] does not include them.
 func (e *Engine) WillMemory() int64 {
 	const samples = 64
-	_, clients := e.page(dimConnected, 0, 0)
+	_, clients := e.sessions.page(dimConnected, 0, 0)
 	n, sum := min(clients, samples), int64(0)
 	for i := range n {
-		some, _ := e.page(dimConnected, int(int64(i)*int64(clients)/int64(n)), 1)
+		some, _ := e.sessions.page(dimConnected, int(int64(i)*int64(clients)/int64(n)), 1)
 		for _, s := range some {
 			s.view(func(v sessionView) { sum += int64(v.willSize()) })
 		}
@@ -125,16 +140,11 @@ const memoryPerBurst = 16 << 20
 
 // BroadcastMemory estimates how many more bytes the queues take during a burst to the filter that has the most subscribers.
 func (e *Engine) BroadcastMemory() int64 {
-	p, largest := &e.links.pace, 0
-	p.mu.Lock()
-	for _, size := range p.local {
-		largest = max(largest, size)
-	}
-	p.mu.Unlock()
+	largest := e.links.pace.largestLocal()
 	if largest < minAudience {
 		return 0
 	}
-	_, sessions := e.page(dimSession, 0, 0)
+	_, sessions := e.sessions.page(dimSession, 0, 0)
 	subscribers := min(2*largest, sessions) // an audience is rounded down to a power of two
 	return memoryPerBurst + max(int64(subscribers)*memoryPerSubscriber-int64(e.Backlog().Stats().Pages)*memoryPage, 0)
 }

@@ -23,7 +23,7 @@ func (sp *space) takeCensus() *spaceplan.Census {
 	for _, t := range e.tenants.all() {
 		c.ClientGroup(t.topics)
 	}
-	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
+	for some := e.sessions.chunkFrom(""); len(some) > 0; some = e.sessions.chunkFrom(some[len(some)-1].clientID + "\x00") {
 		for _, s := range some {
 			h := spaceplan.Holder{Queue: plannedQueue{s}}
 			h.Kind, h.Name = s.holderName()

@@ -114,7 +114,11 @@ func (u ResourceUsage) Summary() string {
 // Usage returns the largest holders of disk and memory. Measuring visits all sessions, so the result may be a second old, and older on
 // a node with many sessions.
 func (e *Engine) Usage() Usage {
-	sp := &e.space
+	return e.space.freshUsage()
+}
+
+func (sp *space) freshUsage() Usage {
+	e := sp.e
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
 	if now := e.time(); sp.usage.Load() == nil || now >= sp.freshUntil {

@@ -132,12 +132,23 @@ func (e *Engine) countGap(name, cause string) {
 	if e.guest != nil { // nobody reads a guest's counts
 		t = &e.guest.host.streams
 	}
-	t.mu.Lock()
-	t.gaps[name]++
-	t.mu.Unlock()
+	t.countGap(name)
 	if suppressed, ok := mayLog(&t.gapLog, t.e.time()); ok {
 		e.log.Warn("stream may have missed messages", "stream", name, "cause", cause, loglimit.Key, suppressed)
 	}
+}
+
+func (t *streamTable) countGap(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.gaps[name]++
+}
+
+// countReaders returns the number of replay subscriptions.
+func (t *streamTable) countReaders() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.total
 }
 
 // markGaps calls markGap for all streams of this engine.

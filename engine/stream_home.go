@@ -59,17 +59,7 @@ func newStream(note string) *stream {
 func (s *Session) streamName() string { return s.clientID[len(streamPrefix):] }
 
 // sessions returns the sessions of all streams, sorted by name.
-func (t *streamTable) sessions() (all []*Session) {
-	t.e.sessions.mu.RLock()
-	defer t.e.sessions.mu.RUnlock()
-	for _, s := range t.e.sessions.tree.Ascend(anyWeight, streamPrefix) {
-		if s.stream == nil {
-			break
-		}
-		all = append(all, s)
-	}
-	return all
-}
+func (t *streamTable) sessions() []*Session { return t.e.sessions.list(kindStream, streamPrefix) }
 
 // recordsQoS0 reports whether a stream can take a message that was published with QoS 0. If not, it counts the message and marks a
 // gap. The publisher has passed no limit, and cannot be slowed down.
@@ -210,35 +200,33 @@ func (s *Session) tendStream(ctx context.Context) error {
 	switch {
 	case !present || d == nil && !stopped:
 		return nil
-	case d == nil && empty && s.subs.len.Load() == 0 && s.moving.Load() == nil:
+	case d == nil && empty && s.subCount() == 0 && s.moving.Load() == nil:
 		return s.deleteStream(ctx)
 	case d == nil:
-		if s.subs.len.Load() > 0 {
+		if s.subCount() > 0 {
 			e.log.Info("stream stopped recording: it is no longer defined", "stream", s.streamName())
 		}
-		return s.applyFilters()
+		return s.stream.applyFilters(s)
 	}
 	limit := streamLimit{bytes: d.MaxBytes}
 	if d.MaxAge > 0 {
 		limit.older = max(now-int64(d.MaxAge), 0)
 	}
 	_, err := s.trimStream(ctx, limit)
-	return errors.Join(err, s.applyFilters())
+	return errors.Join(err, s.stream.applyFilters(s))
 }
 
-// applyFilters gives a stream the subscriptions of its definition, or none. The new ones come first, so that a topic of both sets
+// applyFilters gives s, the session of the stream, the subscriptions of its definition, or none. The new ones come first, so that a topic of both sets
 // misses no message.
-func (s *Session) applyFilters() error {
+func (st *stream) applyFilters(s *Session) error {
 	e := s.e
-	s.stream.changing.Lock()
-	defer s.stream.changing.Unlock()
+	st.changing.Lock()
+	defer st.changing.Unlock()
 	var filters []string
 	if d := e.streams.definition(s.streamName()); d != nil {
 		filters = d.Filters
 	}
-	s.subMu.Lock()
-	old := s.subs.all()
-	s.subMu.Unlock()
+	old := s.listSubs()
 	b := e.borrowBatch()
 	defer b.release()
 	if len(old) == 0 && len(filters) > 0 && s.hasRecorded() {
@@ -254,7 +242,7 @@ func (s *Session) applyFilters() error {
 	}
 	for _, u := range old {
 		if !slices.Contains(filters, u.name) {
-			e.cutSub(b, s, u.name)
+			s.cutSub(b, u.name)
 		}
 	}
 	return nil
@@ -275,7 +263,7 @@ func (s *Session) ensureRecording(ctx context.Context) (StreamInfo, error) {
 		return StreamInfo{}, errStreamMoving
 	}
 	if e.streams.definition(s.streamName()) != nil {
-		if err := s.applyFilters(); err != nil {
+		if err := s.stream.applyFilters(s); err != nil {
 			return StreamInfo{}, err
 		}
 	}
@@ -364,7 +352,7 @@ func (t *streamTable) add(name string, fence Fence) (*Session, error) {
 		return nil, err
 	}
 	e.log.Info("stream created", "stream", name)
-	return s, s.applyFilters()
+	return s, s.stream.applyFilters(s)
 }
 
 // deleteStream ends the stream s, and waits until that is persisted.
@@ -382,7 +370,7 @@ func (s *Session) endStream() bool {
 	e := s.e
 	b := e.borrowBatch()
 	defer b.release()
-	ended := e.killIf(b, s, func(r recordEdit) bool {
+	ended := e.sessions.killIf(b, s, func(r recordEdit) bool {
 		if s.isStub() {
 			return false
 		}
@@ -394,7 +382,7 @@ func (s *Session) endStream() bool {
 		return true
 	})
 	if ended {
-		e.terminate(b, s, ReasonSessionEnded)
+		s.terminate(b, ReasonSessionEnded)
 	}
 	return ended
 }
@@ -404,14 +392,14 @@ func (s *Session) changeBookmark(ctx context.Context, key, old string, work func
 	if err := s.e.durable.store.Err(); err != nil {
 		return fmt.Errorf("%w: %w", ErrStore, err)
 	}
-	if err := s.stageBookmark(key, old, work); err != nil {
+	if err := s.stream.stageBookmark(s, key, old, work); err != nil {
 		return err
 	}
 	return s.e.streams.commit(ctx)
 }
 
-func (s *Session) stageBookmark(key, old string, work func(*Derivation) string) error {
-	e, st := s.e, s.stream
+func (st *stream) stageBookmark(s *Session, key, old string, work func(*Derivation) string) error {
+	e := s.e
 	st.changing.Lock()
 	defer st.changing.Unlock()
 	present, current, count := false, "", 0

@@ -325,9 +325,7 @@ const readMemory = 32 << 20
 // fetch reads the next batch of a running reader. If that reaches the end of the stream, it returns the offset of the end.
 func (r *reader) fetch(ctx context.Context, name string, at position) (end uint64, err error) {
 	t := &r.s.e.streams
-	t.mu.Lock()
-	readers := max(t.total, 1)
-	t.mu.Unlock()
+	readers := max(t.countReaders(), 1)
 	q := StreamQuery{Filters: []string{r.filter}, From: at.offset, MaxBytes: min(max(readMemory/readers, 4<<10), maxFetchBytes)}
 	if at.since != 0 {
 		q.Since, q.Limit = time.Unix(0, at.since), 1 // it selects only the first message
@@ -400,11 +398,9 @@ func (r *reader) advance(offset uint64) {
 }
 
 func (r *reader) noteGap() {
-	if t := &r.s.e.streams; !r.gap {
+	if !r.gap {
 		r.gap = true
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.gaps[r.name]++
+		r.s.e.streams.countGap(r.name)
 	}
 }
 

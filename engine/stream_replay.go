@@ -145,9 +145,7 @@ func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code pa
 	if code == packet.NotAuthorized {
 		return code, reason
 	}
-	s.subMu.Lock()
-	old := s.subs.get(x.Filter)
-	s.subMu.Unlock()
+	old := s.findSub(x.Filter)
 	if old != nil && old.reader != nil { // most clients subscribe again after each connect
 		return packet.Success, ""
 	}
@@ -165,7 +163,7 @@ func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code pa
 		return packet.UnspecifiedError, "the stream's home node cannot be reached; try again"
 	}
 	if old != nil && r.position != nil { // an earlier release has stored it as an ordinary subscription
-		b.e.cutSub(b, s, old.name)
+		s.cutSub(b, old.name)
 	}
 	r.stream, r.filter = name, filter
 	return packet.Success, ""

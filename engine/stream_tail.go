@@ -50,10 +50,15 @@ func (t *streamTable) joinTail(r *reader, name string, at position, end uint64) 
 		t.tails[name] = l
 	}
 	t.mu.Unlock()
+	return l.join(r, at, isNew)
+}
+
+// join adds a reader at a position, and starts a new tail.
+func (l *tail) join(r *reader, at position, isNew bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if isNew {
-		t.e.workers.start(l.run)
+		l.t.e.workers.start(l.run)
 	}
 	if l.ended || l.stream != at.stream || l.next > at.offset {
 		return false
@@ -61,6 +66,12 @@ func (t *streamTable) joinTail(r *reader, name string, at position, end uint64) 
 	f, _ := l.trie.GetOrInsert(r.filter, func() *tailFilter { return &tailFilter{filter: r.filter, readers: map[*reader]struct{}{}} })
 	f.readers[r], l.filters[f] = struct{}{}, struct{}{}
 	return true
+}
+
+func (t *streamTable) removeTail(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.tails, name)
 }
 
 // run is the goroutine of a tail. Only it changes l.next.
@@ -85,9 +96,7 @@ func (l *tail) run() {
 		}
 		from, l.ended = l.next, len(l.filters) == 0
 		if l.ended {
-			l.t.mu.Lock()
-			delete(l.t.tails, l.name)
-			l.t.mu.Unlock()
+			l.t.removeTail(l.name)
 			l.mu.Unlock()
 			return
 		}

@@ -182,7 +182,10 @@ func (x *tenantTable) reserves(name string) bool {
 // SetTenants replaces the tenants. If any is invalid, it changes nothing. Lowering a quota disconnects nobody. To delete a tenant,
 // set Deleting, call [Engine.PurgeTenant], and only then leave it out.
 func (e *Engine) SetTenants(all []Tenant) error {
-	x := &e.tenants
+	return e.tenants.replace(e, all)
+}
+
+func (x *tenantTable) replace(e *Engine, all []Tenant) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	old, next := x.all(), make(map[string]*tenant, len(all))
@@ -296,9 +299,7 @@ func (e *Engine) TenantUsage(names ...string) []TenantUsage {
 		}
 		u, g := t.traffic(), stored[t.topics]
 		u.Retained, u.StorageBytes, u.RetainedBytes = g.retained, g.bytes, g.retainedBytes
-		e.sessions.mu.RLock()
-		u.Connections, u.Sessions, u.Subscriptions = e.sessions.sum(dimConnected, t.prefix), e.sessions.sum(dimSession, t.prefix), e.sessions.sum(dimSubs, t.prefix)
-		e.sessions.mu.RUnlock()
+		u.Connections, u.Sessions, u.Subscriptions = e.sessions.usageOf(t)
 		usage = append(usage, u)
 	}
 	return usage

@@ -100,7 +100,7 @@ func (e *Engine) zoneOf(t *tenant, ofListener *zoneRef) (z *zoneRef, why string)
 	if name == "" {
 		return ofListener, ""
 	}
-	if z = e.zoneRef(name); z == nil {
+	if z = e.zones.get(name); z == nil {
 		return nil, fmt.Sprintf("the zone %q of the tenant %q does not exist on this node", name, t.name)
 	}
 	return z, ""

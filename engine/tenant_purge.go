@@ -27,20 +27,27 @@ func (e *Engine) TenantData(name string) string {
 	if found, _ := e.retainer.table.Range(topics, prefixEnd(topics), 0, 1, nil); len(found) > 0 {
 		return fmt.Sprintf("the retained message %.80q", found[0].Msg.Topic)
 	}
-	d := &e.delayed
+	if name := e.delayed.findTopic(topics); name != "" {
+		return fmt.Sprintf("a delayed message for %.80q", name)
+	}
+	return ""
+}
+
+// findTopic returns the topic of a waiting message that begins with prefix, or "".
+func (d *delayed) findTopic(prefix string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, x := range d.waiting {
-		if strings.HasPrefix(x.m.Topic, topics) {
-			return fmt.Sprintf("a delayed message for %.80q", x.m.Topic)
+		if strings.HasPrefix(x.m.Topic, prefix) {
+			return x.m.Topic
 		}
 	}
 	return ""
 }
 
-// sessionsWithPrefix is sessionsFrom for the client IDs that have the prefix.
+// sessionsWithPrefix is sessionTable.chunkFrom for the client IDs that have the prefix.
 func (e *Engine) sessionsWithPrefix(prefix, from string) []*Session {
-	return slices.DeleteFunc(e.sessionsFrom(from), func(s *Session) bool { return !strings.HasPrefix(s.clientID, prefix) })
+	return slices.DeleteFunc(e.sessions.chunkFrom(from), func(s *Session) bool { return !strings.HasPrefix(s.clientID, prefix) })
 }
 
 // PurgeTenant disconnects the clients of a tenant that is being deleted, without their wills, and removes its sessions and its
@@ -63,7 +70,7 @@ func (e *Engine) PurgeTenant(ctx context.Context, name string) error {
 		}
 		b.release()
 	}
-	e.deleteDelayed(func(x delayedMessage) bool { return strings.HasPrefix(x.m.Topic, t.topics) })
+	e.delayed.deleteIf(func(x delayedMessage) bool { return strings.HasPrefix(x.m.Topic, t.topics) })
 	for from := t.topics; ctx.Err() == nil; {
 		var found []*retained.Entry
 		if found, _ = e.retainer.table.Range(from, prefixEnd(t.topics), 0, feedChunk, nil); len(found) == 0 {
@@ -84,10 +91,10 @@ func (e *Engine) purgeSession(b *Batch, s *Session) {
 	if c := s.conn.Load(); c != nil {
 		c.end(b, ending{reason: ReasonSessionEnded, code: packet.AdministrativeAction, detail: "the tenant was deleted", noWill: true, endSession: true})
 	}
-	if e.killIf(b, s, func(r recordEdit) bool {
+	if e.sessions.killIf(b, s, func(r recordEdit) bool {
 		r.dropWill()
 		return isOffline(r)
 	}) {
-		e.terminate(b, s, ReasonSessionEnded)
+		s.terminate(b, ReasonSessionEnded)
 	}
 }

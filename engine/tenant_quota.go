@@ -176,11 +176,10 @@ func (t *tenant) admitsConnection(r *sessionTable, s *Session, returning bool) b
 
 // precheckConnections applies max_connections before the session is fetched from another node, which would end a connection there.
 // It is not known yet whether the client has a session, so it is assumed to have one.
-func (c *Conn) precheckConnections(b *Batch, hs *handshake) packet.ReasonCode {
+func (r *sessionTable) precheckConnections(b *Batch, c *Conn, hs *handshake) packet.ReasonCode {
 	if c.tenant == nil {
 		return packet.Success
 	}
-	r := &b.e.sessions
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	s, _ := r.tree.Get(hs.req.ClientID)
@@ -192,14 +191,13 @@ const resubscribeTime = int64(2 * time.Second)
 
 // reserveSubscription reports whether the tenant of s, if any, has room for one more subscription. It counts that subscription
 // at once, so that concurrent requests cannot exceed the quota. indexSubs corrects the count. s.subMu is held.
-func (e *Engine) reserveSubscription(b *Batch, s *Session) bool {
-	t := e.tenants.of(s.clientID)
+func (r *sessionTable) reserveSubscription(b *Batch, s *Session) bool {
+	t := r.e.tenants.of(s.clientID)
 	if t == nil || t.definition.Load().MaxSubscriptions == 0 {
 		return true
 	}
 	c := s.conn.Load()
 	returning := c != nil && c.returning && b.now-c.connectedAt < resubscribeTime
-	r := &e.sessions
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if current, _ := r.tree.Get(s.clientID); current != s { // it has ended
@@ -214,6 +212,20 @@ func (e *Engine) reserveSubscription(b *Batch, s *Session) bool {
 	w[dimSubs]++
 	r.tree.SetWeights(s.clientID, w)
 	return true
+}
+
+// admitsSubscription reports whether the quota of t has room for another subscription.
+func (r *sessionTable) admitsSubscription(t *tenant) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return t.admits(r, quotaSubscriptions, false)
+}
+
+// usageOf counts what the clients of t have on this node.
+func (r *sessionTable) usageOf(t *tenant) (connections, sessions, subscriptions int64) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.sum(dimConnected, t.prefix), r.sum(dimSession, t.prefix), r.sum(dimSubs, t.prefix)
 }
 
 // countSent adds the messages that c has written since the last call to its tenant's counter. c.mu is held.

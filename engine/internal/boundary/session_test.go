@@ -47,12 +47,12 @@ var insideSession = map[string]sessionAccess{
 	"session_table.go":     usesState | takesLock,
 	"session_take.go":      usesState | takesLock | changesDeliveries,
 	"session_will.go":      usesState | takesLock,
-	"session_will_held.go": usesState | takesLock,
+	"session_will_held.go": usesState,
 
 	// Persistence.
 	"durable.go":         usesState | takesLock,
 	"durable_restore.go": usesState | changesDeliveries,
-	"durable_rewrite.go": usesState | takesLock,
+	"durable_rewrite.go": usesState,
 
 	// The pager.
 	"pager.go":     usesState,

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/inflight"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/monitor"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/timerwheel"
@@ -151,7 +152,7 @@ type Engine struct {
 	dueTimers                        dueTimers
 	alarms                           Alarms
 	admission                        Admission
-	busy                             busyTopics
+	busy                             monitor.BusyTopics
 	traces                           atomic.Pointer[[]*trace]
 	gauges                           gauges
 	counters                         []counterShard
@@ -178,7 +179,7 @@ type Engine struct {
 	refusesPersistent                atomic.Bool   // see RefusePersistent
 	isTiebreaker                     bool          // see Options.Tiebreaker
 	refusal                          atomic.Uint32 // see RefuseClients
-	overflows                        overflowTable
+	overflows                        monitor.Overflows
 	windowBackoffs                   inflight.Backoffs
 	failureLogs                      failureLogs
 	unportable                       unportableTopics

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/monitor"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -154,10 +155,10 @@ func TestBusyTopics(t *testing.T) {
 	near("those of c1", found["busy"].FromMessages, all/4*2/3)
 	near("messages of large", found["large"].Messages, all/20)
 	near("bytes of large", found["large"].Bytes, all/20*1000)
-	if found["busy"].From != "c1" || len(found) > maxBusyTopics {
-		t.Errorf("busy is published by %q, want c1; %d topics are remembered, want %d at most", found["busy"].From, len(found), maxBusyTopics)
+	if found["busy"].From != "c1" || len(found) > monitor.MaxBusyTopics {
+		t.Errorf("busy is published by %q, want c1; %d topics are remembered, want %d at most", found["busy"].From, len(found), monitor.MaxBusyTopics)
 	}
-	if every := w.e.busy.every.Load(); every < 16 {
+	if every := w.e.busy.Interval(); every < 16 {
 		t.Errorf("of so many messages one in %d is looked at, want fewer", every)
 	}
 }

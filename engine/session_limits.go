@@ -169,7 +169,7 @@ func (s *Session) describeLimit(limit queue.Limit, byLength bool) string {
 // reportOverflow records that a client has lost n QoS 1 or 2 messages at a limit. Connectors have their own alarm. s.mu is held.
 func (s *Session) reportOverflow(b *Batch, n int, describeLimit func() string) {
 	if n > 0 && s.kind.has(isClient) {
-		b.e.overflows.add(b.now, s.clientID, n, func() (string, string) { return describeLimit(), sessionView{s}.fixedWindow() })
+		b.e.overflows.Add(b.now, s.clientID, n, func() (string, string) { return describeLimit(), sessionView{s}.fixedWindow() })
 	}
 }
 

@@ -1,4 +1,4 @@
-package engine
+package monitor
 
 import (
 	"maps"
@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/steady"
 )
 
-// OverflowRetention is how long [Engine.Overflows] reports a client after its last dropped message.
+// OverflowRetention is how long a client is listed after its last dropped message.
 const OverflowRetention = 10 * time.Minute
 
 // maxOverflows limits the clients that are reported by name.
@@ -21,11 +21,11 @@ type Overflow struct {
 	Dropped     int64
 	First, Last time.Time
 	Limit       string // describes the limit that the queue has reached
-	FixedWindow string // see Vitals.FixedWindow
+	FixedWindow string // describes the fixed limit that the in-flight window has reached, if any
 }
 
-// overflowTable holds the recent overflows.
-type overflowTable struct {
+// Overflows holds the recent overflows.
+type Overflows struct {
 	mu       sync.Mutex // a leaf lock
 	byClient map[string]*overflowEntry
 	prunedAt int64
@@ -36,8 +36,8 @@ type overflowEntry struct {
 	firstAt, lastAt, describedAt int64
 }
 
-// add counts n dropped messages. It calls describe at most once per second for a client, because drops come in floods.
-func (t *overflowTable) add(now int64, clientID string, n int, describe func() (limit, fixedWindow string)) {
+// Add counts n dropped messages. It calls describe at most once per second for a client, because drops come in floods.
+func (t *Overflows) Add(now int64, clientID string, n int, describe func() (limit, fixedWindow string)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now-t.prunedAt >= int64(time.Second) {
@@ -63,17 +63,13 @@ func (t *overflowTable) add(now int64, clientID string, n int, describe func() (
 }
 
 // prune removes the entries that have expired. t.mu is held.
-func (t *overflowTable) prune(now int64) {
+func (t *Overflows) prune(now int64) {
 	t.prunedAt = now
 	maps.DeleteFunc(t.byClient, func(_ string, x *overflowEntry) bool { return now-x.lastAt > int64(OverflowRetention) })
 }
 
-// Overflows returns the clients whose queues have dropped messages within OverflowRetention, sorted by client ID.
-func (e *Engine) Overflows() (all []Overflow) {
-	return e.overflows.list(e.time(), &e.timeline)
-}
-
-func (t *overflowTable) list(now int64, timeline *steady.Clock) (all []Overflow) {
+// List returns the overflows that have not expired, sorted by client ID.
+func (t *Overflows) List(now int64, timeline *steady.Clock) (all []Overflow) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.prune(now)

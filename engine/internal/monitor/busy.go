@@ -1,11 +1,13 @@
-package engine
+// Package monitor has bounded tables of what an operator wants to find among very many topics and clients.
+package monitor
 
 import (
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 )
 
 // BusyTopic estimates the traffic on a topic from a sample.
@@ -19,16 +21,16 @@ type BusyTopic struct {
 // Limits of the sample: the number of topics, the publishers per topic, and the total bytes of topic names above which
 // topics longer than busyLongTopic are skipped.
 const (
-	maxBusyTopics     = 512
+	MaxBusyTopics     = 512
 	maxBusyPublishers = 4
 	maxBusyNameBytes  = 4 << 20
 	busyLongTopic     = 1 << 10
 )
 
-// busyTopics finds the topics with the most messages, using the Space-Saving algorithm of Metwally et al. on a random
+// BusyTopics finds the topics with the most messages, using the Space-Saving algorithm of Metwally et al. on a random
 // sample. When the list is full, a new topic replaces the one with the lowest count, and inherits that count as its
 // error bound.
-type busyTopics struct {
+type BusyTopics struct {
 	every atomic.Int64 // one message in this many is sampled; 0 disables sampling
 
 	mu     sync.Mutex
@@ -50,18 +52,15 @@ type busyPublisher struct {
 	n  int64
 }
 
-// BusyTopics returns the topics with the most messages since the previous call, in no particular order. It excludes
-// $SYS topics and messages forwarded by other nodes. The first call starts the sampling and returns nothing. Each call
-// resets the counts, so there should be only one caller.
-func (e *Engine) BusyTopics() []BusyTopic {
-	return e.busy.take()
-}
+// Interval returns the number of messages for which one sample stands. It is 0 until the first call of Take.
+func (t *BusyTopics) Interval() int64 { return t.every.Load() }
 
-func (t *busyTopics) take() []BusyTopic {
+// Take returns the topics that were sampled since the previous call, and begins a new sample.
+func (t *BusyTopics) Take() []BusyTopic {
 	t.every.CompareAndSwap(0, 1)
 	t.mu.Lock()
 	list := t.list
-	t.list, t.places, t.names = make([]busyTopic, 0, min(len(list)+8, maxBusyTopics)), make(map[string]int, len(list)), 0
+	t.list, t.places, t.names = make([]busyTopic, 0, min(len(list)+8, MaxBusyTopics)), make(map[string]int, len(list)), 0
 	t.mu.Unlock()
 	out := make([]BusyTopic, 0, len(list))
 	for i := range list {
@@ -76,41 +75,6 @@ func (t *busyTopics) take() []BusyTopic {
 	return out
 }
 
-// idleSampleInterval is the number of messages after which a Batch checks again whether sampling has started.
-const idleSampleInterval = 1 << 10
-
-// sample counts m on behalf of all messages since the last sample, and schedules the next sample. The gap is random, so
-// that every message has the same probability even in a short-lived Batch.
-func (b *Batch) sample(m *Message, en *topicEntry) {
-	t := &b.e.busy
-	every := t.every.Load()
-	switch {
-	case every == 0:
-		b.weight, b.unsampled = 0, idleSampleInterval
-		return
-	case b.weight == 0: // this Batch has not sampled yet
-		b.weight = every
-		if b.unsampled = b.skip(); b.unsampled > 0 {
-			b.unsampled--
-			return
-		}
-	}
-	if !en.crossed && !en.sys {
-		t.add(b.now, m, b.weight)
-	}
-	b.weight = t.every.Load()
-	b.unsampled = b.skip()
-}
-
-// skip returns a random number of messages to skip, such that one in b.weight is sampled on average.
-func (b *Batch) skip() int64 {
-	if b.weight == 1 {
-		return 0
-	}
-	u := (float64(b.random()) + 0.5) / (1 << 32)
-	return int64(math.Log(u) / math.Log1p(-1/float64(b.weight)))
-}
-
 // The sampling rate adapts to the load. It is halved after busyManySamples within one busyTick, and doubled after fewer
 // than busyFewSamples.
 const (
@@ -120,7 +84,8 @@ const (
 	maxSampleInterval = 1 << 20
 )
 
-func (t *busyTopics) add(now int64, m *Message, weight int64) {
+// Add counts m as weight messages.
+func (t *BusyTopics) Add(now int64, m *message.Message, weight int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now-t.tick >= busyTick {
@@ -138,9 +103,9 @@ func (t *busyTopics) add(now int64, m *Message, weight int64) {
 	case known:
 	case len(m.Topic) > busyLongTopic && t.names+len(m.Topic) > maxBusyNameBytes:
 		return
-	case t.places == nil: // BusyTopics has not been called yet
+	case t.places == nil: // Take has not been called yet
 		return
-	case len(t.list) < maxBusyTopics:
+	case len(t.list) < MaxBusyTopics:
 		i = len(t.list)
 		t.list = append(t.list, busyTopic{Topic: m.Topic})
 	default:

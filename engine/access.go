@@ -2,12 +2,15 @@ package engine
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
 // Action is the operation that a client wants to perform on a topic.
@@ -285,3 +288,283 @@ func (e *Engine) refusalCode() packet.ReasonCode {
 }
 
 func (e *Engine) refusesClients() bool { return e.refusalCode() != packet.Success }
+
+// This part connects the engine to package permission, which makes every decision about access.
+
+// policy returns the present authorization chain.
+func (e *Engine) policy() permission.Policy {
+	s := e.settings.Load()
+	return permission.Policy{Entries: e.authorizers.values(), NoMatch: s.ACLNoMatch, AllowLists: s.ACLAllowLists, Scope: accessScope{e}}
+}
+
+// accessScope implements permission.Scope.
+type accessScope struct{ e *Engine }
+
+func (x accessScope) ForRules(c *ClientInfo, name string) (*ClientInfo, string, bool) {
+	return x.e.forRules(c, name)
+}
+
+func (x accessScope) Originals(name string) []string { return x.e.impliedFilters(name) }
+
+// principalOf returns c with the rules from its login, which may be nil.
+func (e *Engine) principalOf(c *ClientInfo, loginRules Authorizer) permission.Principal {
+	who := permission.Principal{Client: c, Rules: loginRules, Exempt: c.Superuser}
+	if ref := e.zones.get(c.Zone); ref != nil {
+		z := ref.load()
+		who.Exempt, who.WideFilters = who.Exempt || !z.EnableACL, e.grantsWideFilters(z)
+	}
+	return who
+}
+
+// permitted is like Conn.allowed, but for a client that need not be connected. It does not cache decisions, and uses the
+// cache only for the results of ACL sources.
+func (e *Engine) permitted(c *ClientInfo, loginRules Authorizer, cache *backend.Cache, r permission.Request, now int64) (allow bool, q *backend.Lookup) {
+	answers := new(cache.ForPacket(now))
+	allow = e.decide(e.principalOf(c, loginRules), r, answers).Verdict == Allow
+	return allow, answers.Lookup
+}
+
+// decide decides a request of a packet or a will. If answers.Lookup is set afterward, that has to complete first.
+func (e *Engine) decide(who permission.Principal, r permission.Request, answers *backend.PacketAnswers) permission.Decision {
+	policy := e.policy()
+	d := policy.Decide(who, r, answers, nil)
+	if d.Verdict == Deny && who.Client.UnverifiedUsername {
+		e.noteUnverifiedDenial(who, r, *answers)
+	}
+	return d
+}
+
+// noteUnmatched raises the alarm for a message that only an AllowList has denied, because MQTT 3 cannot tell its client.
+func (e *Engine) noteUnmatched(c *ClientInfo, topic string) {
+	e.unmatched.note(e, func() string {
+		return fmt.Sprintf("The client %q has published to %q", clipName(c.ClientID), clipName(topic))
+	})
+}
+
+// AccessStep is the result of one entry of the authorization chain, as reported by ExplainAccess.
+type AccessStep struct {
+	Name    string // name of the entry; empty for the login's rules (first step) and ACLNoMatch (last step)
+	Verdict Verdict
+	Took    time.Duration
+	Err     error  // error from a source; Verdict is then Ignore if the source fails open, and otherwise Deny
+	Rule    string // the deciding rule, if the entry is a RuleNamer; or why an AllowList denies
+	ByLogin bool   // the login's rules have decided
+}
+
+// ExplainAccess evaluates the authorization chain as for a packet from c, bypassing all caches. It returns one step for
+// each entry up to the one that decides. There are no steps for a superuser or in a zone with access rules disabled. It
+// may block until ctx is done.
+func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action, topic string) (allowed bool, steps []AccessStep) {
+	if action == ActionSubscribe {
+		topic = bareFilter(topic)
+	}
+	var loginRules Authorizer
+	if conn := e.connOf(c.ClientID); conn != nil && conn.username == c.Username {
+		loginRules = conn.login().rules
+	}
+	out := e.PredictLogin(ctx, *c, loginRules).decide(permission.Request{Name: topic, Action: action})
+	return out.Verdict == Allow, out.Steps
+}
+
+// ExplainNoMatch returns the last step of [Engine.ExplainAccess] for a client that has the given rules, which may be nil.
+func (e *Engine) ExplainNoMatch(c *ClientInfo, action Action, rules ...Authorizer) AccessStep {
+	policy := e.policy()
+	return stepWithoutEntry(policy.DecideUnmatched(action, func() bool {
+		return slices.ContainsFunc(rules, func(a Authorizer) bool { return permission.Confines(a, c) })
+	}))
+}
+
+func stepWithoutEntry(d permission.Decision) AccessStep {
+	if d.Stage == permission.Unlisted {
+		return AccessStep{Verdict: Deny, Rule: "the client has allow rules, and none of them matches (mqtt.acl_nomatch = auto)"}
+	}
+	return AccessStep{Verdict: d.Verdict}
+}
+
+// A plugin may copy messages to other topics. A client then gets a copy only if the access rules also allow its original.
+
+// SetImpliedFilters is for a plugin that copies messages to other topics. For a topic filter that matches such copies, implied
+// returns the filters that match their originals, and the access rules must allow those too. It is also called with the topics of
+// checked deliveries, and must not block or call the engine. nil removes it.
+//
+// Call it before the first copy. It returns when the function of OnImpliedFilters has returned, and the connected clients that
+// subscribe to copies have been checked, which may wait for ACL sources.
+func (e *Engine) SetImpliedFilters(implied func(filter string) []string) {
+	e.hooks.implied.set(implied)
+	if changed := e.hooks.onImplied.get(); changed != nil {
+		changed()
+	}
+	if implied == nil {
+		return
+	}
+	_ = e.recheckSessions(e.ctx, nil, func(s *Session) bool { // it fails only when the engine stops
+		isDue := s.conn.Load() != nil && s.subscribesToCopies()
+		if isDue {
+			s.markOutdated(byRules)
+		}
+		return isDue
+	})
+}
+
+// OnImpliedFilters sets a function that each SetImpliedFilters calls, with no lock held. It should call ReviseAccess if
+// HasImpliedFilters has changed. The engine cannot tell that from a restart with the same plugins.
+func (e *Engine) OnImpliedFilters(changed func()) { e.hooks.onImplied.set(changed) }
+
+// HasImpliedFilters reports whether SetImpliedFilters has set a function.
+func (e *Engine) HasImpliedFilters() bool { return e.hooks.implied.get() != nil }
+
+func (e *Engine) impliedFilters(filter string) []string {
+	if implied := e.hooks.implied.get(); implied != nil {
+		return implied(filter)
+	}
+	return nil
+}
+
+// withOriginals returns a topic or a filter, and those of the originals that it implies. The access rules must allow all of them.
+func (e *Engine) withOriginals(name string) []string {
+	return append([]string{name}, e.impliedFilters(name)...)
+}
+
+func (u *sub) matchesCopies() bool { return len(u.s.e.impliedFilters(u.bare())) > 0 }
+
+func (s *Session) subscribesToCopies() bool {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	return slices.ContainsFunc(s.activeSubs(), (*sub).matchesCopies)
+}
+
+// ReplayName returns the name under which a replay subscription is checked for [ActionReplay]. filter includes the mountpoint.
+func ReplayName(start, filter string) string { return permission.ReplayName(start, filter) }
+
+// replayName is ReplayName for the whole filter of a replay subscription.
+func replayName(subscription string) string {
+	start, filter, _ := topic.CutReplay(subscription)
+	return ReplayName(start, filter)
+}
+
+// request returns the first of u.requests.
+func (u *sub) request() permission.Request {
+	return permission.Request{Name: u.bare(), Action: ActionSubscribe, Options: permission.OptionsOf(u.QoS, false)}
+}
+
+// replayRequest returns the second of u.requests, if u is a replay subscription.
+func (u *sub) replayRequest() permission.Request {
+	return permission.Request{Name: replayName(u.Filter), Action: ActionReplay}
+}
+
+// requests yields what the access rules must allow for u.
+func (u *sub) requests(yield func(permission.Request) bool) {
+	r := u.request()
+	if !yield(r) || u.reader != nil && !yield(u.replayRequest()) {
+		return
+	}
+	for _, r.Name = range u.s.e.impliedFilters(u.bare()) {
+		if !yield(r) {
+			return
+		}
+	}
+}
+
+// replayedBy returns a screen with the filters of the replay subscriptions among subs. Once those have been removed, their queued
+// messages are no longer allowed by their topic alone.
+func replayedBy(subs []*sub) *screen {
+	x := &screen{}
+	for _, u := range subs {
+		if u.reader != nil {
+			x.filters = append(x.filters, u.bare())
+		}
+	}
+	return x
+}
+
+// With Zone.ACLWideFilters, a filter that the rules deny as a whole is granted in the parts that allow rules overlap. The subscription
+// keeps those parts. They limit what it matches (route.go), and they are stored and move with it.
+
+// Parts are the granted parts of a wide filter. The zero value means that the whole filter is granted.
+type Parts = permission.Parts
+
+// NewParts returns the Parts with the given topic filters, which it sorts.
+func NewParts(filters []string) Parts { return permission.NewParts(filters) }
+
+// parts returns the granted parts of u.
+func (u *sub) parts() Parts {
+	if p := u.granted.Load(); p != nil {
+		return *p
+	}
+	return ""
+}
+
+func (u *sub) isWide() bool { return u.granted.Load() != nil }
+
+// hides reports whether a share group must not give a topic to its member u. The parts apply even while the permissions wait.
+func (u *sub) hides(name string) bool { return u.parts().Excludes(name) || u.s.hides(name) }
+
+// storeParts sets the parts of u, which is not in the router.
+func (u *sub) storeParts(parts Parts) {
+	if parts == "" {
+		u.granted.Store(nil)
+	} else {
+		u.granted.Store(new(parts))
+	}
+}
+
+// grantsWideFilters reports whether the clients of z can have wide filters.
+func (e *Engine) grantsWideFilters(z *Zone) bool {
+	return z.ACLWideFilters && e.scrutinyFor(0).hidesTopics
+}
+
+// WideFiltersHint is the advice for a refused filter that Zone.ACLWideFilters would grant in parts.
+const WideFiltersHint = "the rules allow only a part of this filter; to grant that part, turn on acl_wide_filters in the client's zone"
+
+// needsWideFilters reports whether Zone.ACLWideFilters would grant parts of the filter of a denied request.
+func (x *subject) needsWideFilters(r permission.Request, answers permission.Answers) bool {
+	who := x.who
+	who.WideFilters = true
+	return !x.who.WideFilters && x.scrutiny.hidesTopics && x.policy.Parts(who, r, answers) != ""
+}
+
+// needsWideFilters is subject.needsWideFilters for a filter of a SUBSCRIBE.
+func (c *Conn) needsWideFilters(filter string, qos packet.QoS) bool {
+	x := c.subject()
+	return x.needsWideFilters(permission.Request{Name: filter, Action: ActionSubscribe, Options: permission.OptionsOf(qos, false)}, x.answers)
+}
+
+// allowedFilter is Conn.allowed for the filter of a SUBSCRIBE, which may be granted in parts.
+func (c *Conn) allowedFilter(b *Batch, filter string, qos packet.QoS) (parts Parts, ok bool) {
+	r := permission.Request{Name: filter, Action: ActionSubscribe, Options: permission.OptionsOf(qos, false)}
+	if c.allowed(b, r.Action, r.Name, r.Options) {
+		return "", true
+	}
+	if b.unknown != nil || !topic.HasWildcard(filter) || !b.e.grantsWideFilters(c.zone.load()) {
+		return "", false
+	}
+	x := c.subject()
+	parts = x.policy.Parts(x.who, r, x.answers)
+	return parts, parts != ""
+}
+
+// setParts changes the parts of u in the router and in the store. The caller replaces the permissions. s.subMu is held.
+func (s *Session) setParts(b *Batch, u *sub, parts Parts) {
+	if parts == u.parts() {
+		return
+	}
+	before := u.stored()
+	s.subs.count(u, -1)
+	s.e.router.setParts(u, parts)
+	s.noteParts(b, u, before)
+	s.subs.count(u, 1)
+	s.subState.set(subsChanged, true)
+	s.subState.set(subsCoverQueue, false)
+}
+
+// excludes reports whether an active, unshared subscription of s matches a topic that is outside its parts.
+func (s *Session) excludes(name string) bool {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	for _, u := range s.activeSubs() {
+		if u.group == nil && u.reader == nil && topic.Match(u.bare(), name) && u.parts().Excludes(name) {
+			return true
+		}
+	}
+	return false
+}

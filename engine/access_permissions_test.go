@@ -360,3 +360,287 @@ func BenchmarkGatedDelivery(b *testing.B) {
 		}
 	}
 }
+
+// offlineScene has a client that has subscribed to a/#, and has left while the rules had a mistake.
+type offlineScene struct {
+	*testCluster
+	file   swappedRules
+	client *movingClient
+	home   int
+}
+
+func newOfflineScene(t *testing.T, mistake string) *offlineScene {
+	x := &offlineScene{}
+	x.file.Store(parseRules(t, allowMarker+allButSecret))
+	x.testCluster = newPreparedCluster(t, 2, func(e *engine.Engine) {
+		requireTokens(t, e)
+		s := e.Settings()
+		s.ACLNoMatch = engine.Deny
+		if err := e.Configure(s); err != nil {
+			t.Fatal(err)
+		}
+		e.AddAuthorizer("file", -1, &x.file)
+		e.ReviseAccess(&x.file, time.Time{}.AddDate(2000, 0, 0)) // older than the session, so only its stored state causes a check
+	})
+	x.client = x.movingClient("id")
+	x.client.login(0, withToken("ann", "ann"))
+	x.client.subscribe("a/#", 1)
+	x.client.subscribe("marker", 1)
+	x.load(t, mistake)
+	x.client.giveUp()
+	return x
+}
+
+func (x *offlineScene) load(t *testing.T, rules string) {
+	x.file.Store(parseRules(t, allowMarker+rules))
+	for _, w := range x.nodes {
+		w.e.ReviseAccess(&x.file, time.Time{}.AddDate(2000, 0, 0))
+		if err := w.e.RecheckSubscriptions(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	x.quiesce()
+}
+
+// send publishes two messages, and returns the length of the client's queue.
+func (x *offlineScene) send() int {
+	x.awaitRefreshes()
+	x.quiesce()
+	x.nodes[0].send("a/secret", "a/public")
+	x.quiesce()
+	info, _ := x.nodes[x.home].e.Session("id")
+	return info.QueueLen
+}
+
+func (x *offlineScene) wantAtReturn(want string, login func(*packet.Connect)) {
+	x.t.Helper()
+	x.client.login(x.home, login)
+	x.nodes[x.home].send("marker")
+	x.awaitMarker(x.client, x.home)
+	if got := fmt.Sprint(x.client.got); got != want {
+		x.t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func (m *testCluster) awaitMarker(c *movingClient, node int) {
+	m.t.Helper()
+	m.awaitBehindDenied(c, node, "marker")
+}
+
+// awaitBehindDenied waits until c has got a message. Time passes only while denied messages block it.
+func (m *testCluster) awaitBehindDenied(c *movingClient, node int, message string) {
+	m.t.Helper()
+	m.until(message, func() bool {
+		if m.awaitRefreshes(); engine.IsBlocked(m.nodes[node].e, c.id) {
+			m.pass(time.Second)
+		}
+		c.work()
+		return slices.Contains(c.got, message)
+	})
+}
+
+var offlineEvents = map[string]func(*offlineScene){
+	"nothing": func(*offlineScene) {},
+	"crash":   func(x *offlineScene) { x.restart(0) },
+	"drain":   func(x *offlineScene) { x.adopt("id", 0, 1); x.home = 1 },
+}
+
+const misspelledRule = `{allow, all, subscribe, ["aa/#"]}.`
+
+func TestOfflineSessionQueuesAgainAfterCorrection(t *testing.T) {
+	for name, event := range offlineEvents {
+		for kind, mistake := range map[string]string{"suspension": misspelledRule, "hidden topic": `{deny, all, subscribe, ["a/public"]}.` + allButSecret} {
+			t.Run(name+" during "+kind, func(t *testing.T) {
+				x := newOfflineScene(t, mistake)
+				event(x)
+				x.load(t, `{deny, all, subscribe, ["a/secret"]}. {allow, {user, "ann"}, subscribe, ["a/#"]}.`)
+				if n := x.send(); n != 1 && (kind == "suspension" || name == "nothing") { // otherwise it does not know what is hidden
+					t.Errorf("%d messages are queued, want only the allowed one", n)
+				}
+				x.wantAtReturn("[a/public marker]", withToken("ann", "ann"))
+			})
+		}
+		t.Run(name+" after the correction", func(t *testing.T) {
+			x := newOfflineScene(t, misspelledRule)
+			x.load(t, allButSecret)
+			event(x)
+			x.send()
+			x.wantAtReturn("[a/public marker]", withToken("ann", "ann"))
+		})
+	}
+}
+
+func TestProvisionalSubscriptionLeaksNothing(t *testing.T) {
+	for name, event := range offlineEvents {
+		t.Run(name, func(t *testing.T) {
+			x := newOfflineScene(t, misspelledRule)
+			x.load(t, `{allow, {user, "ann"}, subscribe, ["a/#"]}.`)
+			event(x)
+			if n := x.send(); n != 2 {
+				t.Errorf("%d messages are queued, want 2", n)
+			}
+			x.wantAtReturn("[marker]", withToken("ann", "id")) // this login verifies only the client ID
+		})
+	}
+}
+
+func TestOfflineSessionQueuesNoMoreUnderRulesThatDenyIt(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		rules  []string
+		queued int
+	}{
+		{"suspended", []string{misspelledRule, `{allow, {user, "bob"}, subscribe, ["a/#"]}.`}, 0},
+		{"partial", []string{allButSecret, misspelledRule}, 1},
+		{"provisional", []string{misspelledRule, allButSecret, misspelledRule}, 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			x := newOfflineScene(t, c.rules[0])
+			for _, rules := range c.rules[1:] {
+				x.load(t, rules)
+			}
+			if n := x.send(); n != c.queued {
+				t.Errorf("%d messages are queued, want %d", n, c.queued)
+			}
+		})
+	}
+}
+
+// changingBackend is a RuleSource and a TopicSource whose rules can change.
+type changingBackend struct {
+	swappedRules
+	onFailure engine.Verdict
+	down      atomic.Bool
+	calls     atomic.Int32
+}
+
+func (s *changingBackend) OnFailure() engine.Verdict { return s.onFailure }
+
+func (s *changingBackend) FetchRules(context.Context, *engine.ClientInfo) (engine.Authorizer, error) {
+	defer s.calls.Add(1)
+	if s.down.Load() {
+		return nil, engine.ErrUnreachable
+	}
+	return s.Load(), nil
+}
+
+func (s *changingBackend) AskTopic(ctx context.Context, c *engine.ClientInfo, a engine.Action, name string) (engine.Verdict, error) {
+	rules, err := s.FetchRules(ctx, c)
+	if err != nil {
+		return engine.Deny, err
+	}
+	return rules.Authorize(c, a, name), nil
+}
+
+// refreshScene has a client with the subscriptions a/# and marker, which only a backend grants.
+type refreshScene struct {
+	*testCluster
+	e       *engine.Engine
+	backend *changingBackend
+	client  *movingClient
+}
+
+const allowMarker = `{allow, all, subscribe, ["marker"]}.`
+
+func newRefreshScene(t *testing.T, asksTopics bool, onFailure engine.Verdict) *refreshScene {
+	x := &refreshScene{testCluster: newTestCluster(t, 1), backend: &changingBackend{onFailure: onFailure}}
+	x.e, x.client = x.nodes[0].e, x.movingClient("id")
+	x.backend.Store(parseRules(t, `{allow, all}.`))
+	if asksTopics {
+		x.e.AddTopicSource("backend", 0, x.backend)
+	} else {
+		x.e.AddRuleSource("backend", 0, x.backend)
+	}
+	x.e.AddAuthorizer("file", -1, parseRules(t, allowMarker+`{deny, all}.`))
+	x.client.login(0)
+	x.client.subscribe("a/#", 1)
+	x.client.subscribe("marker", 1)
+	return x
+}
+
+func (x *refreshScene) wantDelivered(want string) {
+	x.t.Helper()
+	x.client.got = nil
+	x.nodes[0].send("a/secret", "a/public", "marker")
+	x.until("the marker", func() bool { x.client.work(); return slices.Contains(x.client.got, "marker") })
+	if got := fmt.Sprint(x.client.got); got != want {
+		x.t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func (m *testCluster) awaitRefreshes() {
+	m.until("the end of the refreshes", func() bool {
+		return !slices.ContainsFunc(m.nodes, func(w *world) bool { return engine.IsRefreshing(w.e) })
+	})
+}
+
+func TestClearedCacheAppliesBackendChanges(t *testing.T) {
+	for how, clearCache := range map[string]func(*refreshScene){
+		"all clients": func(x *refreshScene) { x.e.RefreshAccess() },
+		"one topic": func(x *refreshScene) {
+			if err := x.e.CleanACL("id", "a/secret"); err != nil {
+				x.t.Fatal(err)
+			}
+		},
+		"while offline": func(x *refreshScene) {
+			x.client.giveUp()
+			x.e.RefreshAccess()
+			x.client.login(0)
+		},
+	} {
+		for _, c := range []struct {
+			name, rules, want string
+			asksTopics        bool
+		}{
+			{"deny row", allButSecret, "[a/public marker]", false},
+			{"deleted row", allowMarker, "[marker]", false},
+			{"denial by a service", allowMarker + `{deny, all}.`, "[marker]", true},
+		} {
+			t.Run(how+", "+c.name, func(t *testing.T) {
+				x := newRefreshScene(t, c.asksTopics, engine.Deny)
+				x.backend.Store(parseRules(t, allowMarker+c.rules))
+				clearCache(x)
+				x.awaitRefreshes()
+				calls := x.backend.calls.Load()
+				if x.wantDelivered(c.want); x.backend.calls.Load() != calls {
+					t.Error("a delivery has queried the backend")
+				}
+				x.backend.Store(parseRules(t, `{allow, all}.`))
+				clearCache(x)
+				x.awaitRefreshes()
+				x.wantDelivered("[a/secret a/public marker]")
+			})
+		}
+	}
+}
+
+func TestRefreshKeepsLastAnswersWhileBackendFails(t *testing.T) {
+	for _, onFailure := range []engine.Verdict{engine.Deny, engine.Ignore} {
+		for _, asksTopics := range []bool{false, true} {
+			t.Run(fmt.Sprint(onFailure, " ", asksTopics), func(t *testing.T) {
+				x := newRefreshScene(t, asksTopics, onFailure)
+				x.backend.down.Store(true)
+				x.backend.Store(parseRules(t, allowMarker))
+				calls := x.backend.calls.Load()
+				if x.e.RefreshAccess(); onFailure == engine.Ignore {
+					x.client.subscribe("a/#", 1) // the file refuses it
+				}
+				x.until("a repeated query", func() bool { x.pass(100 * time.Millisecond); return x.backend.calls.Load() > calls+2 })
+				x.wantDelivered("[a/secret a/public marker]")
+				x.backend.down.Store(false)
+				x.until("the suspension", func() bool { x.pass(100 * time.Millisecond); return x.e.Revocations().Subscriptions > 0 })
+				x.wantDelivered("[marker]")
+			})
+		}
+	}
+}
+
+func TestRefusedSubscribeSuspendsTheSubscription(t *testing.T) {
+	for _, asksTopics := range []bool{false, true} {
+		x := newRefreshScene(t, asksTopics, engine.Deny)
+		x.backend.Store(parseRules(t, allowMarker))
+		x.client.login(0)
+		x.client.subscribe("a/#", 1)
+		x.wantDelivered("[marker]")
+	}
+}

@@ -1,17 +1,19 @@
 package engine
 
 import (
+	"fmt"
 	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/list"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // accessQueue runs the checks of outdated sessions in the background. It has at most one job for each session.
 //
 // A job first passes the line for judging, which queries no source and is therefore never slow. If it lacks answers, it then takes
-// turns in the line of their source (access_line.go). It ends when nothing is missing, or waits for a timer and begins again.
+// turns in the line of their source (access_queue.go). It ends when nothing is missing, or waits for a timer and begins again.
 type accessQueue struct {
 	mu       sync.Mutex // guards the jobs and all lines; only wheel.mu is taken under it
 	jobs     map[*Session]*accessJob
@@ -235,4 +237,221 @@ func (s *Session) reconcileInBackground(k *check) progress {
 			return left
 		}
 	}
+}
+
+// An accessLine has the jobs that wait for one source, or only to be judged, and limits how many of them run. accessQueue.mu guards it.
+//
+// The checks get three quarters of the source's pool, and the rest is left to logins and packets. The lanes other than laneUrgent get
+// half of the pool together, so that a client that resumes its session finds a place at once. Within those limits, the lane with the
+// fewest running jobs goes next, so that none starves.
+type accessLine struct {
+	source     *source // nil if its jobs query none
+	concurrent int     // the size of the source's pool
+	lanes      [noLane]struct {
+		waiting     list.List[*accessJob]
+		running     int
+		nextQueryAt time.Time // see accessLine.pace
+	}
+}
+
+const (
+	// judgingConcurrency stands for the size of a pool in a line without a source.
+	judgingConcurrency = 8
+	// queryInterval keeps each of the two lanes that nobody waits for below 1,000 queries per second.
+	queryInterval = 1050 * time.Microsecond
+	// turnLength is how long a job may begin further queries before it gives up its place.
+	turnLength = 100 * time.Millisecond
+	// minSilentChecks is the least number of clients whose queries must hang in a row before a source counts as failing for all. With a
+	// large pool, it is the size of the pool, which takes more than one round of checks.
+	minSilentChecks = 32
+	// A wait of acl_cache_ttl, within these bounds, means that the checks are behind.
+	minCheckDelay, maxCheckDelay = 10 * time.Second, time.Minute
+)
+
+// checkPlaces returns how many checks may use a pool of the given size at a time.
+func checkPlaces(concurrent int) int { return max(concurrent*3/4, 1) }
+
+// enter moves j to the end of a lane of l. q.mu is held.
+func (q *accessQueue) enter(l *accessLine, j *accessJob, lane accessLane) {
+	j.leaveLine()
+	j.line, j.placeLane, j.queuedAt = l, lane, j.s.e.time()
+	l.lanes[lane].waiting.Push(&j.place, j)
+	q.fill(j.s.e, l)
+}
+
+func (j *accessJob) leaveLine() {
+	if j.line != nil {
+		j.line.lanes[j.placeLane].waiting.Remove(&j.place)
+		j.line = nil
+	}
+}
+
+// fill starts the jobs of l for which there is a place. q.mu is held.
+func (q *accessQueue) fill(e *Engine, l *accessLine) {
+	for lane := l.nextLane(); lane != noLane && !e.closing.Load(); lane = l.nextLane() {
+		waiting := &l.lanes[lane].waiting
+		j := waiting.First()
+		// Clients whose queries hang tend to arrive together, so the other end shows sooner whether the source still answers anybody.
+		if lane == laneUrgent && l.source != nil && l.source.silentChecks.Load() > 0 {
+			j = waiting.Last()
+		}
+		if !e.workers.start(func() { q.run(l, lane, j) }) {
+			return
+		}
+		l.noteDelay(e, j)
+		j.leaveLine()
+		j.isRunning, j.awaited, j.awaitedNext = true, append(j.awaited, j.awaitedNext...), nil
+		l.lanes[lane].running++
+	}
+}
+
+// nextLane returns the lane whose job may start now, or noLane.
+func (l *accessLine) nextLane() accessLane {
+	concurrent := l.concurrent
+	if l.source == nil {
+		concurrent = judgingConcurrency
+	}
+	running := 0
+	for i := range l.lanes {
+		running += l.lanes[i].running
+	}
+	if running >= checkPlaces(concurrent) {
+		return noLane
+	}
+	hasBackgroundPlace := running-l.lanes[laneUrgent].running < max(concurrent/2, 1)
+	next, othersWait := noLane, false
+	for lane := range noLane {
+		x := &l.lanes[lane]
+		if x.waiting.Empty() {
+			continue
+		}
+		// A job that has hung will probably hold its place for a whole timeout again, so those that have not go first.
+		isHeldBack := lane == laneHung && x.running > 0 && (othersWait || x.running >= concurrent/4)
+		othersWait = true
+		mayStart := lane == laneUrgent || hasBackgroundPlace && !isHeldBack
+		if mayStart && (next == noLane || x.running < l.lanes[next].running) {
+			next = lane
+		}
+	}
+	return next
+}
+
+// takeTurn asks the source of l its questions, until turnLength has passed or one has failed. isOutage reports that the source has now
+// been found to fail for all clients. No lock is held.
+func (l *accessLine) takeTurn(lane accessLane, k *check, questions []*backend.Lookup) (isOutage bool) {
+	s, began := l.source, time.Now()
+	for _, q := range questions {
+		if sourceOf(q.Source) != s {
+			continue
+		}
+		if time.Since(began) >= turnLength {
+			return false
+		}
+		l.pace(lane)
+		successes, askedAt := s.successes.Load(), time.Now()
+		r := s.await(q)
+		if r.Err == backend.ErrNotAttempted { // the client has not been asked about, so its last answers do not apply
+			k.rounds = maxCheckRounds
+			return false
+		}
+		k.cache.Renew(q, r)
+		k.hasHung = r.Err == backend.ErrTimedOut || r.Err != nil && time.Since(askedAt) >= s.Timeout()/10
+		if r.Err != nil {
+			k.giveUpOn(s)
+			// A quick failure needs no verdict on the source, because every client soon gets its own.
+			isNewEvidence := k.hasHung && lane != laneHung && s.successes.Load() == successes
+			return isNewEvidence && int(s.silentChecks.Add(1)) >= max(s.pool.limits().Concurrent, minSilentChecks)
+		}
+		if q.Source.ListsRules() { // one list answers all questions
+			break
+		}
+	}
+	k.rounds++
+	return false
+}
+
+// pace waits until the lane may make its next query.
+func (l *accessLine) pace(lane accessLane) {
+	if lane != laneRefresh && lane != lanePoll {
+		return
+	}
+	e := l.source.pool.e
+	periodic.Sleep(e.ctx, e.revocation.queue.reserveQuery(l, lane))
+}
+
+// reserveQuery returns how long a lane of l has to wait for its next query, and counts that query.
+func (q *accessQueue) reserveQuery(l *accessLine, lane accessLane) time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	x := &l.lanes[lane]
+	wait := max(time.Until(x.nextQueryAt), 0)
+	x.nextQueryAt = time.Now().Add(wait + queryInterval)
+	return wait
+}
+
+// skipUrgent lets the last answers apply to the clients that still wait for a place in l, because its source fails for all
+// clients. A fleet would otherwise wait for one timeout after another. q.mu is held.
+func (q *accessQueue) skipUrgent(l *accessLine) {
+	for waiting := &l.lanes[laneUrgent].waiting; !waiting.Empty(); {
+		j := waiting.First()
+		j.check.giveUpOn(l.source)
+		q.enter(&q.judging, j, laneUrgent)
+	}
+}
+
+// giveUpOn makes the last answers of s apply for the rest of k.
+func (k *check) giveUpOn(s *source) {
+	if k.unreachable == nil {
+		k.unreachable = map[*source]bool{}
+	}
+	k.unreachable[s] = true
+}
+
+// await makes one attempt at q in the auth pool, and waits for the result.
+func (s *source) await(q *backend.Lookup) backend.Result {
+	e, done := s.pool.e, make(chan backend.Result, 1)
+	b := e.borrowBatch()
+	b.submit(&attempt{Lookup: q, isCheck: true}, func(b *Batch, r backend.Result) {
+		if r.Err != nil {
+			s.logFailure(b, q, r.Err)
+		}
+		done <- r
+	})
+	b.release()
+	select {
+	case r := <-done:
+		return r
+	case <-e.ctx.Done():
+		return backend.Result{Err: backend.ErrNotAttempted}
+	}
+}
+
+// noteDelay raises the alarm if j, which is about to run, has waited for too long. A job that has hung is left to the source's own alarm.
+func (l *accessLine) noteDelay(e *Engine, j *accessJob) {
+	delay := time.Duration(e.time() - j.queuedAt)
+	isBehind := delay > min(max(e.refreshInterval(), minCheckDelay), maxCheckDelay)
+	if isBehind && l.source != nil && j.placeLane != laneHung {
+		e.revocation.checksBehind.note(e, func() string {
+			return fmt.Sprintf("A check of subscriptions has waited %v for %s, so withdrawn rights end late", delay.Round(time.Second), l.source.pool.name)
+		})
+	}
+}
+
+// AccessCheckDelay returns how long the oldest check of subscriptions has been waiting for its turn at a source. A withdrawn right
+// ends that much later than Settings.ACLCache.TTL says.
+func (e *Engine) AccessCheckDelay() (delay time.Duration) {
+	return e.revocation.queue.longestWait(e)
+}
+
+func (q *accessQueue) longestWait(e *Engine) (delay time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, entry := range e.authorizers.values() {
+		for lane, s := laneUrgent, sourceOf(entry.Source); s != nil && lane < laneHung; lane++ {
+			if j := s.line.lanes[lane].waiting.First(); j != nil {
+				delay = max(delay, time.Duration(e.time()-j.queuedAt))
+			}
+		}
+	}
+	return delay
 }

@@ -1,11 +1,18 @@
 package engine
 
 import (
+	"cmp"
+	"fmt"
 	"log/slog"
 	"math"
 	"slices"
+	"sync/atomic"
+	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
@@ -135,4 +142,386 @@ func (p *plan) report(b *Batch, k *check, c change) {
 	case c.wakes:
 		s.pump(b, p.conn)
 	}
+}
+
+// A denial may be a mistake, and dropping a message cannot be undone. One rule therefore applies to every cause:
+//
+//	Nothing that is denied is sent. A message that was queued while it was allowed stays, unless it has blocked an allowed
+//	message for BacklogWait.
+//
+// The permissions say which messages are kept in that way, and Conn.write does not send them. A queue is first in, first out, so it
+// stalls at the first one. This file finds out whether that blocks an allowed message, and ends the wait.
+
+// BacklogWait is how long denied messages may block an allowed one before they are dropped.
+const BacklogWait = 15 * time.Second
+
+// A stall says what is known about a session whose next message is kept.
+type stall uint32
+
+const (
+	notStalled    stall = iota
+	stallNoticed        // a delivery has met a kept message
+	stallHarmless       // no allowed message is behind it, in memory or on disk
+	stallBlocking       // an allowed message is behind it
+)
+
+// backlogState is the part of sessionAccess for kept messages.
+type backlogState struct {
+	stall     atomic.Uint32
+	blockedAt atomic.Int64 // the instant at which an allowed message was first blocked, or 0; stored with the session
+	// pageScreen has the filters whose messages survive in the screened pages. It is nil if another process has screened those.
+	pageScreen atomic.Pointer[screen]
+	// yieldedTo is the permissions under which a limit has last made the session drop its kept messages.
+	yieldedTo atomic.Pointer[permission.Permissions]
+}
+
+func (s *Session) stall() stall {
+	if access := s.access.Load(); access != nil {
+		return stall(access.stall.Load())
+	}
+	return notStalled
+}
+
+// changeStall replaces the stall of s if it is from, and reports whether it has.
+func (s *Session) changeStall(from, to stall) bool {
+	return s.stall() == from && from != to && s.ensureAccess().stall.CompareAndSwap(uint32(from), uint32(to))
+}
+
+// mayKeepMessages reports whether s is known to have a reason to keep messages. Those of a lost part or of an ended subscription are
+// found only when they stall the queue.
+func (s *Session) mayKeepMessages() bool {
+	return s.permissions.Load().HasSuspended() || s.stall() != notStalled
+}
+
+func (s *Session) blockedAt() int64 {
+	if access := s.access.Load(); access != nil {
+		return access.blockedAt.Load()
+	}
+	return 0
+}
+
+// SetBlockedTimeCheck is for a cluster whose members may not all know StoredSession.BlockedAt. While supported returns false, that time is
+// neither stored nor moved, so a wait begins again after a restart or a move. supported must not block or call the engine.
+func (e *Engine) SetBlockedTimeCheck(supported func() bool) {
+	e.revocation.storesBlockedAt.set(supported)
+}
+
+// storedBlockedAt returns blockedAt for the store or for another node.
+func (s *Session) storedBlockedAt() int64 {
+	at := s.blockedAt()
+	if supported := s.e.revocation.storesBlockedAt.get(); at != 0 && supported != nil && !supported() {
+		return 0
+	}
+	return at
+}
+
+// setBlockedAt begins the wait at the given instant, or ends it for 0.
+func (s *Session) setBlockedAt(r recordEdit, at int64) {
+	if at != s.blockedAt() {
+		s.ensureAccess().blockedAt.Store(at)
+		r.save()
+	}
+}
+
+// restartWait forgets what the kept messages have blocked so far. The caller has yet to replace the permissions, so that no message
+// that those keep is dropped for the time that others have waited. Session.subMu is held.
+func (s *Session) restartWait(b *Batch) {
+	s.changeStall(s.stall(), notStalled)
+	if s.blockedAt() != 0 {
+		s.update(b, func(r recordEdit) { s.setBlockedAt(r, 0) })
+	}
+}
+
+// noteStall is called when a delivery meets a kept message. Any lock may be held.
+func (s *Session) noteStall() {
+	if s.changeStall(notStalled, stallNoticed) {
+		s.scheduleCheck(laneUrgent)
+	}
+}
+
+// noteBehindStall is called for a new message of a session that has permissions. Session.mu is held.
+func (s *Session) noteBehindStall(name string) {
+	state := s.stall()
+	if state == notStalled || state == stallBlocking || s.permissions.Load().Judge(name) != permission.Send {
+		return
+	}
+	if s.changeStall(state, stallBlocking) && s.conn.Load() != nil {
+		s.scheduleCheck(laneUrgent)
+	}
+}
+
+// A backlogSurvey describes the unsent messages that a session has in memory.
+type backlogSurvey struct {
+	kept      int
+	isStalled bool // the next message is kept
+	blocks    bool // an allowed message is behind a kept one
+	hasPages  bool
+	// isComplete means that the message that once blocked the queue would be among these: no page comes first, and no move is under way.
+	isComplete bool
+	shared     map[sharedTopic]bool // of the kept messages that another member of a share group could take
+}
+
+type sharedTopic struct {
+	group *shareGroup
+	name  string
+}
+
+// surveyBacklog judges the unsent messages in memory, in the order in which they would be sent.
+func (v sessionView) surveyBacklog(p *permission.Permissions, now int64) backlogSurvey {
+	st := v.status()
+	x := backlogSurvey{hasPages: st.paged > 0, isComplete: st.moving == nil}
+	isFirst := true
+	visit := func(sl *slot) {
+		switch p.Judge(sl.Msg.Topic) {
+		case permission.Withhold:
+			return
+		case permission.Send:
+			x.blocks = x.blocks || x.kept > 0 && !sl.Msg.IsExpired(now)
+		case permission.Keep:
+			x.kept++
+			x.isStalled = x.isStalled || isFirst
+			if mayChangeMember(sl) {
+				if x.shared == nil {
+					x.shared = map[sharedTopic]bool{}
+				}
+				x.shared[sharedTopic{groupOf(sl), sl.Msg.Topic}] = true
+			}
+		}
+		isFirst = false
+	}
+	for sl := range v.window {
+		if wasSent := st.conn != nil && sl.Flags&queue.Open != 0; sl.Msg != nil && !wasSent {
+			visit(sl)
+		}
+	}
+	isFront := true
+	for sl, page := range v.walk {
+		if page == nil {
+			visit(sl)
+		} else {
+			isFirst, x.isComplete = false, x.isComplete && !isFront
+		}
+		isFront = false
+	}
+	x.blocks = x.blocks || x.kept > 0 && v.hasWaitingProducer()
+	return x
+}
+
+// reviewBacklog follows a reconcile of a connected client that may have kept messages. It begins or ends the wait, and schedules the
+// next look at it. No lock is held.
+func (p *plan) reviewBacklog(b *Batch) {
+	s, dropped := p.s, 0
+	var x backlogSurvey
+	s.update(b, func(r recordEdit) {
+		permissions := s.permissions.Load()
+		if s.conn.Load() != p.conn || r.hasEnded() || permissions.IsWaiting() {
+			return
+		}
+		x = r.surveyBacklog(permissions, b.now)
+		at := s.blockedAt()
+		// What was found behind the kept messages earlier may have moved to disk since.
+		blocks := x.blocks || x.hasPages && (at != 0 || s.stall() == stallBlocking)
+		isConfirmed := at != 0 && at == p.confirmedFor
+
+		state := s.stall()
+		switch {
+		case isConfirmed && x.kept > 0 && blocks:
+			dropped, state = s.dropKept(r.sessionEdit, permissions, waitedCause), notStalled
+			x = backlogSurvey{isComplete: r.status().moving == nil}
+		case x.isStalled && blocks:
+			state, at = stallBlocking, cmp.Or(at, b.now)
+		case x.isStalled && x.hasPages && p.hasActive && state != stallHarmless:
+			state, p.scans = stallNoticed, true
+		case x.isStalled:
+			state = stallHarmless
+		case x.isComplete:
+			state = notStalled
+		}
+		if x.isComplete && (x.kept == 0 || !blocks) {
+			at = 0
+		}
+		s.changeStall(s.stall(), state)
+		s.setBlockedAt(r, at)
+		if at != 0 {
+			p.dueAt = at + int64(BacklogWait)
+		}
+		p.polls = p.polls || at != 0 || state != notStalled // expiry and eviction remove kept messages without a trace
+	})
+	if passed := s.passKeptMessages(b, x.shared); passed+dropped > 0 {
+		s.pump(b, p.conn)
+	}
+}
+
+// passKeptMessages gives kept messages of share groups to the members that may receive them, and returns their number. No lock is held.
+func (s *Session) passKeptMessages(b *Batch, candidates map[sharedTopic]bool) (n int) {
+	for x := range candidates {
+		candidates[x] = x.group.hasTaker(s, x.name)
+	}
+	if len(candidates) > 0 {
+		s.edit(b, func(q sessionEdit) {
+			n = q.removeDenied(func(sl *slot) bool { return mayChangeMember(sl) && candidates[sharedTopic{groupOf(sl), sl.Msg.Topic}] })
+		})
+	}
+	return n
+}
+
+// hasTaker reports whether a member other than s may receive a topic. Another node counts only while it has a connected member.
+func (g *shareGroup) hasTaker(s *Session, name string) bool {
+	if g.strategy.Load() == nil { // see remoteGroup
+		return false
+	}
+	g.node.mu.Lock()
+	defer g.node.mu.Unlock()
+	return slices.ContainsFunc(g.members, func(m member) bool {
+		return m.s != s && !m.suspended && !(m.far && m.u.offline) && !m.u.hides(name)
+	})
+}
+
+// searchPages finds out whether an allowed message is among the pages behind the kept messages of s. It only reads them, and leaves the
+// stall as it is if a page cannot be read. No lock is held.
+func (s *Session) searchPages() {
+	e, permissions := s.e, s.permissions.Load()
+	var pages []*page
+	s.view(func(v sessionView) { pages = slices.Collect(v.pages) })
+	result := stallHarmless
+	for _, x := range pages {
+		var copied *queue.PageCopy
+		s.view(func(sessionView) {
+			if !x.Gone && permissions.Listing() != nil && s.stall() == stallNoticed {
+				copied = e.pager.pinPage(x)
+			}
+		})
+		if copied == nil {
+			return
+		}
+		one := queueCopy{pages: []placedPage{{PageCopy: *copied}}, allowed: &screen{filters: permissions.Coverage()}}
+		err := one.each(e.ctx, e, func(sl *slot, _ bool) bool {
+			if name := sl.Msg.Topic; permissions.Covers(name) && !permissions.Hides(name) {
+				result = stallBlocking
+			}
+			return result != stallBlocking
+		})
+		if e.pager.unpinPages(copied); err != nil {
+			return
+		}
+		if result == stallBlocking {
+			break
+		}
+	}
+	s.changeStall(stallNoticed, result)
+}
+
+// The reasons for dropping kept messages, as the log and the alarm give them.
+const (
+	waitedCause = "they have blocked allowed messages"
+	limitCause  = "allowed messages needed their space"
+)
+
+// yieldBacklog drops the kept messages, because a limit would otherwise cost an allowed one. It reports whether that has made room.
+func (s *Session) yieldBacklog(q sessionEdit) bool {
+	p := s.permissions.Load()
+	if p.Listing() == nil || !s.mayKeepMessages() {
+		return false
+	}
+	if s.ensureAccess().yieldedTo.Swap(p) == p { // no message has become a kept one since then
+		return false
+	}
+	dropped := s.dropKept(q, p, limitCause)
+	if dropped > 0 && s.conn.Load() != nil {
+		s.scheduleCheck(laneUrgent) // it continues the deliveries, which the caller may be in the middle of
+	}
+	return dropped > 0
+}
+
+// dropKept drops the messages that p keeps, and returns the number of those in memory. The others go when their pages are loaded.
+func (s *Session) dropKept(q sessionEdit, p *permission.Permissions, cause string) int {
+	report := droppedBacklog{s: s, permissions: p, cause: cause}
+	q.screenPages(&screen{filters: p.Coverage()})
+	report.messages = q.removeDenied(func(sl *slot) bool {
+		isKept := p.Keeps(sl.Msg.Topic)
+		if isKept && report.topic == "" {
+			report.topic = string([]byte(sl.Msg.Topic)) // the message is about to be reused
+		}
+		return isKept
+	})
+	if report.messages > 0 {
+		q.b.droppedBacklogs = append(q.b.droppedBacklogs, report)
+	}
+	return report.messages
+}
+
+// dropBacklogOf drops the denied messages of u, which is about to end. Without u, nothing would say that they are denied. s.subMu is held.
+func (s *Session) dropBacklogOf(b *Batch, u *sub) {
+	if !u.needsCheck() && !u.isWide() || !s.mayHaveUngranted() {
+		return
+	}
+	spared := screenOf(slices.DeleteFunc(s.subs.all(), func(other *sub) bool { return other == u }))
+	if !u.needsCheck() {
+		spared.filters = u.parts().AppendOr(spared.filters, u.bare())
+	}
+	s.edit(b, func(q sessionEdit) {
+		q.screenPages(spared)
+		q.removeDenied(func(sl *slot) bool { return topic.Match(u.bare(), sl.Msg.Topic) && !spared.covers(sl.Msg.Topic) })
+		q.pump()
+	})
+}
+
+// A droppedBacklog waits until no lock is held, to be reported.
+type droppedBacklog struct {
+	s            *Session
+	permissions  *permission.Permissions
+	topic, cause string
+	messages     int
+}
+
+// reportDroppedBacklogs logs b.droppedBacklogs, and raises their alarm. No lock is held.
+func (b *Batch) reportDroppedBacklogs() {
+	e, all := b.e, b.droppedBacklogs
+	b.droppedBacklogs = nil
+	for _, x := range all {
+		if suppressed, ok := mayLog(&e.revocation.removals, b.now); ok {
+			e.log.Warn("denied messages dropped from the queue", "clientid", x.s.clientID, "username", x.s.names().Username, "messages", x.messages,
+				"on_disk", x.s.status().paged, "topic", clipName(x.topic), "rule", x.nameRule(), "reason", x.cause, loglimit.Key, suppressed)
+		}
+		e.revocation.backlogDropped.note(e, func() string {
+			return fmt.Sprintf("The client %q has lost its queued messages on %q, because %s. They are denied by: %s",
+				clipName(x.s.clientID), clipName(x.topic), x.cause, x.nameRule())
+		})
+	}
+}
+
+// nameRule names what has denied the first of the messages.
+func (x droppedBacklog) nameRule() string {
+	s := x.s
+	for _, u := range s.listSubs() {
+		if u.isSuspended() && topic.Match(u.bare(), x.topic) {
+			return s.e.sessions.subjectOf(s).nameRefusal(u.bare(), u.QoS)
+		}
+	}
+	return x.permissions.HidingRule(x.topic)
+}
+
+// A KeptBacklog describes the undelivered messages that a client does not get, because the access rules deny them.
+type KeptBacklog struct {
+	Messages int       // in memory
+	OnDisk   int       // further queued messages, which are judged when they are loaded
+	DropAt   time.Time // when they are dropped at the earliest; zero while they block no allowed message
+}
+
+// KeptBacklogOf returns the kept messages of a client on this node. ok is false if it has none.
+func (e *Engine) KeptBacklogOf(clientID string) (k KeptBacklog, ok bool) {
+	s := e.sessionOf(clientID)
+	if s == nil || s.permissions.Load().Listing() == nil {
+		return k, false
+	}
+	p := s.permissions.Load()
+	s.view(func(v sessionView) {
+		x := v.surveyBacklog(p, e.time())
+		k.Messages, k.OnDisk = x.kept, v.status().paged
+		ok = x.kept > 0 || !x.isComplete && x.hasPages && p.HasSuspended()
+	})
+	if at := s.blockedAt(); at != 0 {
+		k.DropAt = e.timeline.Time(at + int64(BacklogWait))
+	}
+	return k, ok
 }

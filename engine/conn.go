@@ -73,7 +73,7 @@ type Conn struct {
 	pause      atomic.Pointer[connPause] // nil unless the connection is paused
 
 	takeover      atomic.Pointer[takeover] // nil unless another connection or a move waits for this one
-	priorityUntil atomic.Int64             // instant at which its priority with the driver expires, or 0; see conn_priority.go
+	priorityUntil atomic.Int64             // instant at which its priority with the driver expires, or 0; see conn_input.go
 
 	received struct{ bytes, packets, messages atomic.Int64 }
 

@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 )
 
 func TestQoS2Once(t *testing.T) {
@@ -87,5 +89,118 @@ func TestAwaitingRel(t *testing.T) {
 				t.Errorf("awaiting rel: got %d after the time-out, expired %d", s.AwaitingRel, w.e.Metrics()[MessagesQoS2Expired])
 			}
 		})
+	}
+}
+
+func TestUnportableTopics(t *testing.T) {
+	for name, isPortable := range map[string]bool{
+		"a b/~": true, "ä/\u00a0/\ufffd/\U0001f600": true,
+		"a\r": false, "\x01": false, "\x7f": false, "ä\u009f": false, "\ufdd0": false, "a\uffff": false, "\U0001fffe": false,
+	} {
+		for _, isStrict := range []bool{false, true} {
+			for _, isWill := range []bool{false, true} {
+				w := newWorld(t, zone(func(z *Zone) { z.StrictTopics = isStrict }))
+				hub, device := w.connect(packet.V5, "hub"), w.dial(packet.V5)
+				hub.subscribe("#", 0)
+				var code packet.ReasonCode
+				if isWill {
+					code = device.hello("device", func(c *packet.Connect) { c.Will = &packet.Will{Topic: name, Payload: []byte("x")} }).Code
+					device.hangUp()
+				} else {
+					device.hello("device")
+					device.say(pub(name, "x", 1, 1))
+					code = device.fetch(packet.TypePuback).Code
+				}
+				wantCode := packet.TopicNameInvalid
+				if isPortable || !isStrict {
+					wantCode = packet.Success
+					hub.expect(name, "x", 0)
+				}
+				hub.silent()
+				w.pass(time.Second)
+				alarms := w.e.Alarms().List()
+				isRaised := len(alarms) == 1 && strings.Contains(alarms[0].Summary, `"device"`) && strings.Contains(alarms[0].Summary, ".strict_topics")
+				if code != wantCode || isRaised != (!isPortable && !isStrict) {
+					t.Errorf("%+q, strict %t, will %t: got %v and the alarms %v, want %v", name, isStrict, isWill, code, alarms, wantCode)
+				}
+			}
+		}
+	}
+}
+
+func TestUnportableTopicAlarmEnds(t *testing.T) {
+	w := newWorld(t)
+	w.connect(packet.V311, "device").say(pub("a\n", "x", 0, 0))
+	for _, want := range []int{1, 0} {
+		w.pass(alarm.UnportableTopic.Lifetime * 2 / 3)
+		if got := w.e.Alarms().List(); len(got) != want {
+			t.Errorf("got the alarms %v, want %d", got, want)
+		}
+	}
+}
+
+func TestMaxPayloadSize(t *testing.T) {
+	for version, wantCode := range map[packet.Version]packet.ReasonCode{packet.V311: packet.Success, packet.V5: packet.ImplementationSpecificError} {
+		w := newWorld(t, zone(func(z *Zone) { z.MaxPayloadSize = 4 }))
+		hub, device := w.connect(packet.V5, "hub"), w.connect(version, "device")
+		hub.subscribe("#", 0)
+		device.say(pub("t", "12345", 1, 1), pub("t", "1234", 1, 2))
+		if code := device.fetch(packet.TypePuback).Code; code != wantCode {
+			t.Errorf("%v: got %v, want %v", version, code, wantCode)
+		}
+		hub.expect("t", "1234", 0)
+		hub.silent()
+	}
+}
+
+func TestStrictTopicsCoversOtherTexts(t *testing.T) {
+	const text = "a\x01"
+	var none packet.Properties
+	for _, isStrict := range []bool{false, true} {
+		w := newWorld(t, zone(func(z *Zone) { z.StrictTopics = isStrict }))
+		check := func(what string, code packet.ReasonCode) {
+			t.Helper()
+			if code.Failed() != isStrict {
+				t.Errorf("%s, strict %t: got %v", what, isStrict, code)
+			}
+		}
+		check("client ID", w.dial(packet.V5).hello(text).Code)
+		check("username", w.dial(packet.V5).hello("named", func(c *packet.Connect) { c.HasUsername, c.Username = true, text }).Code)
+		hub, device := w.connect(packet.V5, "hub"), w.connect(packet.V5, "device")
+		check("filter", device.subscribeCode(text))
+		hub.subscribe("#", 0)
+		for name, properties := range map[string]packet.Properties{
+			"content type": none.AddContentType(text), "response topic": none.AddResponseTopic(text),
+			"name of a property": none.AddUser(text, ""), "value of a property": none.AddUser("a", "b").AddUser("a", text),
+		} {
+			check(name+" of a will", w.dial(packet.V5).hello(name, func(c *packet.Connect) { c.Will = &packet.Will{Topic: "w", Properties: properties} }).Code)
+			p := pub("t", "x", 1, 1)
+			p.Properties = properties
+			device.say(p)
+			if check(name, device.fetch(packet.TypePuback).Code); !isStrict {
+				hub.expect("t", "x", 0)
+			}
+			hub.silent()
+		}
+	}
+}
+
+func TestMaxKeepAlive(t *testing.T) {
+	for _, c := range []struct {
+		version            packet.Version
+		imposed, sent, ack uint16
+		isRefused          bool
+	}{
+		{packet.V5, 0, 60, 0, false}, {packet.V5, 0, 61, 60, false}, {packet.V5, 0, 0, 60, false}, {packet.V5, 30, 0, 30, false}, {packet.V5, 90, 10, 60, false},
+		{packet.V311, 0, 60, 0, false}, {packet.V311, 0, 61, 0, true}, {packet.V31, 30, 0, 0, true},
+	} {
+		w := newWorld(t, zone(func(z *Zone) { z.MaxKeepAlive, z.ServerKeepAlive = 60, c.imposed }))
+		ack := w.dial(c.version).hello("c", func(p *packet.Connect) { p.KeepAlive = c.sent })
+		if ack.Code.Failed() != c.isRefused || ack.ServerKeepAlive.Or(0) != c.ack {
+			t.Errorf("%+v: got %v and the keep-alive %v", c, ack.Code, ack.ServerKeepAlive)
+		}
+		if w.pass(100 * time.Second); w.e.connOf("c") != nil {
+			t.Errorf("%+v: the silent client is still connected", c)
+		}
 	}
 }

@@ -204,7 +204,7 @@ func (q recordEdit) persistDeadlines(before Position) {
 	})
 }
 
-// ageRestored corrects the deadlines that count from before the start; see engine_downtime.go.
+// ageRestored corrects the deadlines that count from before the start; see engine_time.go.
 func (q recordEdit) ageRestored() {
 	s, e := q.session, q.session.e
 	d := s.persisted.Load()

@@ -284,3 +284,124 @@ func (e *Engine) runPumps(rounds int) {
 		b.release()
 	}
 }
+
+// retryInterval is the pause before unfinished background work is repeated.
+const retryInterval = 200 * time.Millisecond
+
+// A task is background work that one goroutine does at a time. The goroutine exists only while there is work.
+type task struct {
+	e     *Engine
+	run   func() (unfinished bool) // an unfinished task is repeated after retryInterval
+	timer timer                    // ends the pause
+
+	mu             sync.Mutex // only the locks of the workers and the timers are taken while it is held
+	running, again bool
+	pausing        bool
+}
+
+func (t *task) init(e *Engine, run func() (unfinished bool)) {
+	t.e, t.run = e, run
+	t.timer.Owner = t
+}
+
+// start makes t run once more.
+func (t *task) start() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.again = true
+	if !t.running && !t.pausing {
+		t.running = t.e.workers.start(t.work)
+	}
+}
+
+func (t *task) isRunning() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.running
+}
+
+// work is the goroutine of t.
+func (t *task) work() {
+	e := t.e
+	if restored := e.durable.restored; restored != nil {
+		select {
+		case <-restored:
+		case <-e.ctx.Done():
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for t.again && !t.pausing && e.ctx.Err() == nil {
+		t.again = false
+		t.mu.Unlock()
+		unfinished := t.run()
+		t.mu.Lock()
+		t.pausing = unfinished
+		if unfinished {
+			e.setTimer(&t.timer, e.time()+int64(retryInterval))
+		}
+	}
+	t.running = false
+}
+
+// fire ends the pause.
+func (t *task) fire(*Batch) {
+	t.mu.Lock()
+	t.pausing = false
+	t.mu.Unlock()
+	t.start()
+}
+
+// workers tracks the goroutines that run blocking or long tasks.
+type workers struct {
+	mu     sync.Mutex
+	wg     sync.WaitGroup
+	closed bool
+}
+
+// start runs f on a new goroutine. It returns false, without running f, once wait has been called.
+func (w *workers) start(f func()) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.closed {
+		return false
+	}
+	w.wg.Go(func() {
+		f()
+	})
+	return true
+}
+
+// wait prevents new tasks and waits for the running ones.
+func (w *workers) wait(ctx context.Context) error {
+	w.mu.Lock()
+	w.closed = true
+	w.mu.Unlock()
+	done := make(chan struct{})
+	go func() {
+		w.wg.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// pause sleeps for one polling interval, or until ctx is done.
+func pause(ctx context.Context) error {
+	periodic.Sleep(ctx, time.Millisecond)
+	return ctx.Err()
+}
+
+// pollUntil waits until done returns true, and returns false if ctx ends first.
+func pollUntil(ctx context.Context, done func() bool) bool {
+	for !done() {
+		if pause(ctx) != nil {
+			return false
+		}
+	}
+	return true
+}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -179,4 +180,185 @@ func (l *losses) tick(now int64) {
 		l.clearAt = 0
 		e.alarms.Clear(alarm.SessionsLost.ID())
 	}
+}
+
+// In a cluster, a lost connection (see conn_lost.go) is reported under a claim, because its client may have connected to another node.
+
+// startReports starts the workers that report the queued connections.
+func (l *lostConnections) startReports() {
+	e := l.e
+	width := 32              // concurrent claims share calls to the registry
+	if e.replicated.Load() { // a lost node's sessions and wills wait for this
+		width = 256
+	}
+	l.mu.Lock()
+	n := max(0, min(width-l.workers, len(l.queue)))
+	l.workers += n
+	l.mu.Unlock()
+	for range n {
+		e.workers.start(func() {
+			for lost := l.next(); lost != nil && e.ctx.Err() == nil; lost = l.next() {
+				if !lost.started.Swap(true) {
+					l.reportInCluster(lost)
+				}
+			}
+		})
+	}
+}
+
+// reportNow reports a lost connection out of turn. The caller acts for a claim, so that the client has no newer connection.
+func (l *lostConnections) reportNow(lost *lostConnection) {
+	e := l.e
+	switch {
+	case e.guest != nil && lost.will != nil: // the handover needs no claim
+		if !lost.started.Swap(true) {
+			e.workers.start(func() { l.reportInCluster(lost) })
+		}
+	case !e.durable.lacksQuorum(): // otherwise an adopter would report it again
+		l.finish(lost, true)
+	}
+}
+
+// next removes the first connection from the queue. If there is none, it returns nil and the calling worker must end.
+func (l *lostConnections) next() *lostConnection {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.queue) == 0 {
+		l.queue = nil
+		l.workers--
+		return nil
+	}
+	lost := l.queue[0]
+	l.queue[0], l.queue = nil, l.queue[1:]
+	return lost
+}
+
+// isLatest reports whether, according to claim, the client has not connected since it was lost with the given home.
+func (lost *lostConnection) isLatest(claim Claim, home string) bool {
+	return claim.Holder == home || !lost.fence.Before(claim.Held)
+}
+
+// reportInCluster reports a lost connection unless its client has a newer one, and retries until that is known.
+func (l *lostConnections) reportInCluster(lost *lostConnection) {
+	e := l.e
+	try := l.reportHere
+	if e.guest != nil {
+		try = e.guest.reportLostAtHost
+	}
+	r := &e.links.catchUp // rules may publish the event, and the will must not wait while it holds a claim
+	for delay := 100 * time.Millisecond; !lost.finished.Load() && (r.awaitRoutes(e.ctx) != nil || !try(lost)); delay = min(2*delay, time.Second) {
+		select {
+		case <-e.ctx.Done():
+			return
+		case <-time.After(delay):
+		}
+	}
+}
+
+// reportHere is one attempt of lostConnections.reportInCluster. It holds a claim meanwhile, so that the event cannot follow the
+// ClientConnected of a newer connection.
+func (l *lostConnections) reportHere(lost *lostConnection) (done bool) {
+	e := l.e
+	id, h := lost.client.ClientID, e.homes.registry()
+	if e.durable.lacksQuorum() { // an adopter would report it again
+		return false
+	}
+	if h == nil {
+		l.finish(lost, e.connOf(id) == nil)
+		return true
+	}
+	claim, ok := l.claim(h, id)
+	if !ok {
+		return false
+	}
+	defer h.Settle(id, claim.Fence, false, Presence{})
+	report := claim.Holder == "" || claim.Lost
+	if x := lost.record; x != nil && x.Arrival != nil { // a guest has handed it over
+		report = lost.isLatest(claim, x.Arrival.From)
+	}
+	report = report && e.connOf(id) == nil
+	l.finish(lost, report)
+	select {
+	case <-lost.removed:
+	case <-e.ctx.Done():
+	}
+	return true
+}
+
+// claim claims the client ID of a lost connection. If ok is set, the caller must settle the claim.
+func (l *lostConnections) claim(h Homes, clientID string) (claim Claim, ok bool) {
+	ctx, cancel := context.WithTimeout(l.e.ctx, claimTimeout)
+	defer cancel()
+	claim, err := h.Claim(ctx, clientID, true)
+	return claim, err == nil && claim.Fence != (Fence{})
+}
+
+// ReportDisconnected calls the ClientDisconnected hooks, with ReasonNodeDown, for a client of another node that is
+// down. The registry knows the client by its will and by the fence of its connection.
+func (e *Engine) ReportDisconnected(clientID string, f Fence, w StoredWill) {
+	client := ClientInfo{ClientID: clientID, Username: w.Message.Username, HasUsername: w.Message.HasUsername}
+	if w.Author != nil {
+		client = w.describeAuthor()
+	}
+	client.Connection = f.connection()
+	e.reportNodeDown(client)
+}
+
+// Without replication, the registry has a copy of each will, and publishes it when the will's node is marked down. That node may only
+// have been stalled or cut off, and must not publish the will again, least of all after the client's next messages. It therefore
+// publishes such a will only while it knows that it is still marked up.
+//
+// The registry cancels a delayed will when its node returns in time. The node cannot tell exactly whether it has, so it keeps such a will.
+
+// willCopies decides about the wills that the registry has a copy of.
+type willCopies struct {
+	e       *Engine
+	upSince atomic.Uint64 // see ClusterView.UpSince
+	unsure  atomic.Bool   // the node may have been marked down without knowing it
+	sureAt  int64         // the last instant at which it was known to be marked up; guarded by e.stepping
+}
+
+// noteCopy records that the registry knows the will of c, if it has one, under the fence f. c.mu is held.
+func (c *Conn) noteCopy(f Fence) {
+	if w := c.will; w != nil && !w.local && !c.l.e.replicated.Load() {
+		w.copiedIn, w.copyDelay = f.Epoch, min(w.delay, c.expiry)
+	}
+}
+
+// isPublished reports whether the registry has published its copy of w.
+func (k *willCopies) isPublished(w *will) bool { return k.mayBePublished(w, 0) }
+
+// mayBePublished reports whether the registry may have published its copy of w, if the node was marked down for at most the given time.
+func (k *willCopies) mayBePublished(w *will, outage time.Duration) bool {
+	return w.copiedIn != 0 && w.copiedIn < k.upSince.Load() && time.Duration(w.copyDelay)*time.Second <= outage
+}
+
+// mustWait reports whether it is unknown who publishes w. If the client has connected here again, its messages wait for the will, so
+// it is published even though it may then arrive twice.
+func (k *willCopies) mustWait(w *will) bool {
+	return w.copiedIn != 0 && w.copyDelay == 0 && k.unsure.Load() && k.e.connOf(w.clientID) == nil
+}
+
+// follow applies the current view. It disconnects the clients whose wills the registry may have published, so that they announce
+// themselves again. e.stepping is held.
+func (k *willCopies) follow(v *ClusterView, now int64) {
+	was, outage := k.upSince.Load(), time.Duration(now-k.sureAt)
+	if v.Confirmed && v.UpSince != 0 {
+		k.sureAt = now
+	}
+	if v.UpSince != 0 || len(v.Peers) == 0 {
+		k.upSince.Store(v.UpSince)
+	}
+	k.unsure.Store(len(v.Peers) >= 2 && (!v.Confirmed || v.UpSince == 0)) // a single peer is no quorum
+	if was == 0 || v.UpSince <= was || k.e.replicated.Load() {
+		return
+	}
+	how := ending{reason: ReasonBusy, code: packet.UseAnotherServer, detail: "the node was marked down, and another node may have published the will"}
+	k.e.eachChunk(func(b *Batch, s *Session) {
+		if c := s.conn.Load(); c != nil {
+			if w := c.currentWill(); w != nil && k.mayBePublished(w, outage) {
+				c.end(b, how)
+			}
+		}
+	})
 }

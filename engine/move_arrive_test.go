@@ -1,9 +1,13 @@
 package engine
 
 import (
+	"context"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestBehindInOrder publishes between the word of the old home that nothing more comes by way of it, and what follows
@@ -56,5 +60,54 @@ func TestOverdue(t *testing.T) {
 		if got := (&arrival{lastForwarded: s, downSince: c.lost}).overdue(c.now, minOldHomeWait, c.lastForwarded); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
+	}
+}
+
+// A pager that hangs must not keep a session on its node forever.
+func TestMoveWaitsForThePagerOnlyUntilItsDeadline(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		m := &moves{e: &Engine{}}
+		j := &offerJob{round: 1, pagedBy: time.Now().Add(maxPagingWait)}
+		ctx, cancel := context.WithTimeout(t.Context(), claimTimeout)
+		defer cancel()
+		if err := m.awaitPaging(ctx, j); err != nil || time.Now().Before(j.pagedBy) {
+			t.Errorf("got %v at %v, want success after %v", err, time.Now(), j.pagedBy)
+		}
+	})
+}
+
+// A batch ends at its first deadline. If the oldest client were always in it, an overloaded node would finish no batch at all.
+func TestBatchHasTimeLeft(t *testing.T) {
+	now := time.Now()
+	for _, tc := range []struct {
+		name                          string
+		waiting, batch, expired, left []int // the seconds until their deadlines
+	}{
+		{name: "similar deadlines", waiting: []int{8, 9, 10}, batch: []int{10, 9, 8}},
+		{name: "old clients behind new ones", waiting: []int{1, 2, 6, 10}, batch: []int{10, 6}, left: []int{2, 1}},
+		{name: "only old clients", waiting: []int{1, 2}, batch: []int{2, 1}},
+		{name: "expired clients", waiting: []int{-1, 0, 3}, batch: []int{3}, expired: []int{-1, 0}},
+		{name: "only expired clients", waiting: []int{0}, expired: []int{0}},
+		{name: "more than a batch", waiting: slices.Repeat([]int{9}, MaxMoveBatch+1), batch: slices.Repeat([]int{9}, MaxMoveBatch), left: []int{9}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			var q fetchQueue
+			for _, seconds := range tc.waiting {
+				q.waiting = append(q.waiting, &fetchJob{deadline: now.Add(time.Duration(seconds) * time.Second)})
+			}
+			check := func(what string, jobs []*fetchJob, want []int) {
+				var got []int
+				for _, j := range jobs {
+					got = append(got, int(j.deadline.Sub(now)/time.Second))
+				}
+				if !slices.Equal(got, want) {
+					t.Errorf("%s: got %v, want %v", what, got, want)
+				}
+			}
+			batch, expired := q.takeBatch(now)
+			check("batch", batch, tc.batch)
+			check("expired", expired, tc.expired)
+			check("left", q.waiting, tc.left)
+		})
 	}
 }

@@ -1,9 +1,12 @@
 package engine
 
 import (
+	"context"
 	"encoding/binary"
+	"errors"
 	"math/bits"
 	"math/rand/v2"
+	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/pagefile"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -12,7 +15,7 @@ import (
 // Above a memory budget, runs of queued deliveries move into page files, and they return before their consumer reaches
 // them. design/PAGING.md explains the design; read it before you change these files.
 //
-// This file has the record of a page. Package queue places pages in a queue, and package pagefile encodes their content.
+// This part has the record of a page. Package queue places pages in a queue, and package pagefile encodes their content.
 // pager.go owns the background work, which page_out.go, page_read.go, page_in.go, page_tidy.go and page_loan.go carry out.
 
 // sizePage is the approximate size of a page's record in bytes.
@@ -110,4 +113,235 @@ func flagIf(set bool, flag byte) byte {
 		return flag
 	}
 	return 0
+}
+
+// PageStore is a [Store] that also keeps page files, into which the engine moves queued messages that do not fit into
+// memory. design/PAGING.md describes how the engine uses them.
+//
+// The methods that take a context wait for the disk. The engine calls them only on its background goroutines and on
+// those of API callers, and holds no lock meanwhile.
+type PageStore interface {
+	Store
+	// ChangePages stages c as one step, so a crash preserves all of it or nothing. It does not retain c.
+	ChangePages(c *PageChange) Position
+	// WritePageFile stores data as a new file, and returns its number, which is not 0. The file is as durable as a
+	// committed change by then. A start deletes the files that no stored page refers to. It does not retain data.
+	WritePageFile(ctx context.Context, data []byte) (file uint64, err error)
+	// ReadPageFile fills the given parts of a file. If the data has been destroyed, the error wraps ErrPageLost.
+	ReadPageFile(ctx context.Context, file uint64, parts []FilePart) error
+	// RemovePageFiles deletes files. The removal of all their pages is committed.
+	RemovePageFiles(ctx context.Context, files []uint64) error
+	// PageSpace returns the bytes that the store can hold in all, or 0 if it has no limit, and the size that a page file
+	// should not exceed.
+	PageSpace() (capacity, fileSize int64)
+}
+
+// PageClient is a [StoreClient] that uses page files. The engine is one.
+type PageClient interface {
+	StoreClient
+	// LivePages returns the bytes of page files that are in use. Live does not include them.
+	LivePages() int64
+}
+
+// ErrPageLost means that a part of a page file is damaged or missing, and that no copy can replace it.
+var ErrPageLost = pagefile.ErrLost
+
+// FilePart is a range of a page file, and the buffer for its content.
+type FilePart struct {
+	Offset int64
+	Data   []byte
+}
+
+// StoredPage is the record of a page: a run of queued deliveries with their messages. It is identified by Session and
+// ID, and outlives the removal of its session.
+type StoredPage struct {
+	Session, ID    uint64
+	File           uint64 // 0 if the page is not in a file of this store
+	Offset, Length int64
+	Messages       int    // how many it holds
+	Data           []byte // the engine's description of the page
+
+	Position Position // of its newest record; set by Load
+	FileSize int64    // set by Load
+}
+
+// PageChange is a set of changes to one session's pages and deliveries.
+type PageChange struct {
+	Session uint64
+	Put     []StoredPage // their Session is ignored
+	Remove  []uint64     // IDs of pages
+	Load    []LoadedDelivery
+	End     []uint64 // sequence numbers of deliveries to remove
+
+	// These record the progress of a stream's consumer together with its results.
+	Record       *StoredSession      // as in Store.PutSession, or nil
+	Subscription *StoredSubscription // as in Store.PutSubscription, or nil
+	Complete     []uint64            // open messages, as in Store.EndPublication
+
+	// If Publisher is not 0, the change also has the effect of Store.PutRelease for that session.
+	Publisher uint64
+	Release   StoredRelease
+}
+
+// LoadedDelivery is a delivery that returns from a page.
+type LoadedDelivery struct {
+	Delivery StoredDelivery
+	Message  *Message
+	IsStaged bool // the store has the message under the number in Delivery, and need not stage it again
+}
+
+// PageHomes is a [Homes] through which engines can read each other's pages and streams. A session with pages can move only to an
+// engine that has one.
+type PageHomes interface {
+	Homes
+	// CallPages calls [Backlog.Serve] on the node with the given ID.
+	CallPages(ctx context.Context, node string, request []byte) (response []byte, err error)
+}
+
+// This part keeps copied pages readable after they have left their queues.
+
+// pin keeps all pages readable until unpin is called, also those that leave their queues. No space is freed meanwhile, so it
+// is only for short reads.
+func (p *pager) pin() (unpin func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.pins++
+	return sync.OnceFunc(func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.pins--
+		if len(p.unused) > 0 {
+			p.tidying.start()
+		}
+	})
+}
+
+// pinPage returns a copy of a queued page, whose file stays until unpinPages is called. Unlike pin, it holds up nothing else. The
+// page's session is locked.
+func (p *pager) pinPage(x *page) *queue.PageCopy {
+	if x.Source.File != 0 {
+		p.mu.Lock()
+		x.Source.Pages++
+		p.mu.Unlock()
+	}
+	return new(queue.CopyPage(x))
+}
+
+func (p *pager) unpinPages(pages ...*queue.PageCopy) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, x := range pages {
+		if x.Source.File != 0 {
+			x.Source.Pages--
+			p.checkFile(x.Source)
+		}
+	}
+}
+
+// A backupPin keeps the files and the loans that have a snapshot's pages. A backup lasts as long as its reader takes, so the pin
+// is revoked before it fills the store. It is guarded by pager.mu.
+type backupPin struct {
+	files   map[*pagefile.Source]bool
+	loans   map[pagefile.LoanRef]bool
+	revoked bool
+}
+
+var errPinRevoked = errors.New("the store was about to fill up, so it has deleted page files that the backup still needed; " +
+	"repeat the backup, or give the store more space")
+
+// pinForBackup takes over the pages of the given queues from pin, which the caller holds.
+func (p *pager) pinForBackup(queues ...*queueCopy) *backupPin {
+	x := &backupPin{files: map[*pagefile.Source]bool{}, loans: map[pagefile.LoanRef]bool{}}
+	for _, q := range queues {
+		for i := range q.pages {
+			if src := q.pages[i].Source; src.File != 0 {
+				x.files[src] = true
+			} else {
+				x.loans[src.LoanRef] = true
+			}
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.backups[x] = struct{}{}
+	for src := range x.files {
+		if src.Backups++; src.Backups == 1 {
+			p.backupGarbage.Add(src.Size - src.Live)
+		}
+	}
+	return x
+}
+
+// pinnedLoans returns the numbers of the loans from lender that backups need. p.mu is held.
+func (p *pager) pinnedLoans(lender string) map[uint64]bool {
+	pinned := map[uint64]bool{}
+	for x := range p.backups {
+		for ref := range x.loans {
+			if ref.Lender == lender {
+				pinned[ref.LenderLoan] = true
+			}
+		}
+	}
+	return pinned
+}
+
+// countBackups returns the number of backups that need this engine to read their pages.
+func (p *pager) countBackups() (count int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for x := range p.backups {
+		if len(x.files)+len(x.loans) > 0 {
+			count++
+		}
+	}
+	return count
+}
+
+// unpinForBackup ends x, which may be nil.
+func (p *pager) unpinForBackup(x *backupPin) {
+	if x == nil {
+		return
+	}
+	p.mu.Lock()
+	p.releaseFiles(x)
+	delete(p.backups, x)
+	p.mu.Unlock()
+	p.e.space.check()
+}
+
+// revokeBackupPins frees the files of all backups. A backup fails only if it still needs a file that is then deleted.
+func (p *pager) revokeBackupPins() {
+	isFirst := false
+	p.mu.Lock()
+	for x := range p.backups {
+		p.releaseFiles(x)
+		isFirst, x.revoked = isFirst || !x.revoked, true
+	}
+	p.mu.Unlock()
+	if isFirst {
+		p.e.log.Warn("running backup may fail: the store is about to fill up, and no longer keeps page files for it")
+	}
+}
+
+// releaseFiles lets the files of x be compacted and deleted. p.mu is held.
+func (p *pager) releaseFiles(x *backupPin) {
+	for src := range x.files {
+		if src.Backups--; src.Backups == 0 {
+			p.backupGarbage.Add(src.Live - src.Size)
+		}
+	}
+	if len(x.files) > 0 {
+		p.tidying.start()
+	}
+	x.files = nil
+}
+
+// explainLoss returns the reason why the backup with the pin x has not found a page in src. err is the error of the read.
+func (p *pager) explainLoss(x *backupPin, src *pagefile.Source, err error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if x.revoked && src.File != 0 && src.Pages == 0 {
+		return errPinRevoked
+	}
+	return err
 }

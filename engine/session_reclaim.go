@@ -19,7 +19,7 @@ import (
 // together hold more than an eighth of the store or of the memory, and that resource must be within an eighth of its first drop or
 // rejection. The queues of clean sessions do not count toward that.
 //
-// The expiry interval itself marks such a session; see durable_marks.go.
+// The expiry interval itself marks such a session; see durable_store.go.
 
 const (
 	secondsPerDay = 24 * 60 * 60

@@ -1,8 +1,13 @@
 package engine
 
 import (
+	"context"
+	"errors"
 	"hash/maphash"
+	"runtime"
+	"slices"
 
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/fold"
 )
 
@@ -89,4 +94,123 @@ func (r *sessionTable) appendRing(to []*Session, key uint64) (_ []*Session, ok b
 		}
 	}
 	return to, false
+}
+
+// This part finds the connections and sessions of stored accounts. A name is a username or a client ID, as its Account says.
+
+// RecheckAccounts is RecheckLogins for the clients that have one of the names. Unless many clients share a name, its cost does not
+// depend on the number of clients.
+func (e *Engine) RecheckAccounts(ctx context.Context, account Account, names []string) error {
+	e.revocation.logins.Add(1)
+	e.eachSessionOfAccounts(ctx, account, names, func(s *Session) {
+		if c := s.conn.Load(); c != nil {
+			b := e.borrowBatch()
+			defer b.release()
+			c.recheckLogin(b)
+		}
+	})
+	return ctx.Err()
+}
+
+// SessionCount is a number of persistent sessions, and of the messages that are queued or in flight for them.
+type SessionCount struct{ Sessions, Messages int }
+
+func (n *SessionCount) add(s SessionInfo) {
+	if s.Persistent {
+		n.Sessions, n.Messages = n.Sessions+1, n.Messages+s.QueueLen+s.Inflight
+	}
+}
+
+// CountSessionsOf returns what [Engine.EndSessionsOf] would end. The error is that of ctx.
+func (e *Engine) CountSessionsOf(ctx context.Context, account Account, names []string) (n SessionCount, _ error) {
+	e.eachSessionOfAccounts(ctx, account, names, func(s *Session) {
+		if !s.isUncommitted() {
+			n.add(s.describe())
+		}
+	})
+	return n, ctx.Err()
+}
+
+// errSessionMoving means that a session is arriving from another node, where it may have escaped too.
+var errSessionMoving = errors.New("a session is moving between nodes")
+
+// EndSessionsOf ends the sessions whose last login has used one of the accounts, and discards their wills. Delete the accounts first,
+// or their clients can start new sessions. After an error, some sessions may remain.
+func (e *Engine) EndSessionsOf(ctx context.Context, account Account, names []string) (n SessionCount, err error) {
+	e.eachSessionOfAccounts(ctx, account, names, func(s *Session) {
+		if s.isUncommitted() {
+			err = errSessionMoving
+			return
+		}
+		info := s.describe()
+		if e.endWithoutWill(s, account) {
+			n.add(info)
+		}
+	})
+	if e.halted.Load() {
+		err = errSessionMoving
+	}
+	return n, errors.Join(err, ctx.Err())
+}
+
+// endWithoutWill ends s, and reports whether it has ended. It gives up if another login resumes s, or if s moves away.
+func (e *Engine) endWithoutWill(s *Session, account Account) bool {
+	b := e.borrowBatch()
+	defer b.release()
+	// The loop repeats while another goroutine is ending the connection.
+	for ; !e.halted.Load() && !s.isStub() && s.e.sessions.mayBelongTo(s, account); runtime.Gosched() {
+		if c := s.conn.Load(); c != nil {
+			const why = "the client's user was deleted"
+			c.end(b, ending{reason: ReasonRevoked, code: packet.NotAuthorized, text: why, detail: why, noWill: true, endSession: true})
+		}
+		isKilled := e.sessions.killIf(b, s, func(r recordEdit) bool {
+			// A will that is due has a place in the line of its client ID, which only its own path may release. The WillCheck drops it.
+			if isOffline(r) && !r.status().willWaits {
+				r.dropWill()
+			}
+			return isOffline(r)
+		})
+		if isKilled {
+			s.terminate(b, ReasonSessionEnded)
+		}
+		if s.status().dead {
+			return true
+		}
+	}
+	return false
+}
+
+// eachSessionOfAccounts calls visit for the sessions of this node that have one of the names and may belong to its account.
+func (e *Engine) eachSessionOfAccounts(ctx context.Context, account Account, names []string, visit func(*Session)) {
+	check := func(s *Session) {
+		if s != nil && s.kind.has(isClient) && !s.isStub() && s.e.sessions.mayBelongTo(s, account) {
+			visit(s)
+		}
+	}
+	if account == ClientIDAccount {
+		for i := 0; i < len(names) && ctx.Err() == nil; i++ {
+			check(e.sessionOf(names[i]))
+		}
+		return
+	}
+	if len(names) == 0 { // eachSessionOfUsers would visit all sessions
+		return
+	}
+	sorted := slices.Sorted(slices.Values(names))
+	e.eachSessionOfUsers(ctx, names, func(s *Session) {
+		if _, isNamed := slices.BinarySearch(sorted, s.names().Username); isNamed {
+			check(s)
+		}
+	})
+}
+
+// mayBelongTo reports whether the last login of s may have used that kind of account. A restored session knows only whether its login
+// has verified the username, and whether it has used a UsernameAccount for that.
+func (r *sessionTable) mayBelongTo(s *Session, account Account) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	verified, used, isKnown := s.knownLogin()
+	// A login by client ID also verifies a username that equals the ID.
+	mayHideClientID := account == ClientIDAccount && used == NoAccount && verified&NameUsername != 0 && s.username == s.clientID
+	return !isKnown || used == account || mayHideClientID
 }

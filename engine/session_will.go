@@ -30,11 +30,11 @@ type will struct {
 	lacksAccount bool // its client has logged in with NoAccount; false if that is unknown
 
 	connection int64  // see Derivation.Connection; 0 if unknown
-	copiedIn   uint64 // the epoch in which the registry got a copy that it may publish, or 0; see home_will.go
+	copiedIn   uint64 // the epoch in which the registry got a copy that it may publish, or 0; see home_lost.go
 	copyDelay  uint32 // how long the registry waits with that copy, in seconds
 	lentUntil  int64  // until then a node that is taking the session over may publish it; guarded by Session.mu
 
-	// The remaining fields are used from the moment that it is due; see session_will_due.go.
+	// The remaining fields are used from the moment that it is due; see session_will_state.go.
 	clientID string
 	session  *Session        // nil if the client had no session in this process
 	record   *StoredSession  // the connection record that keeps it if its session does not, or nil

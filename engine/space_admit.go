@@ -2,13 +2,18 @@ package engine
 
 import (
 	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/fair"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// This file applies the limits of the last pass to what clients ask for. A node that has room leaves each function at its first check.
+// This part applies the limits of the last pass to what clients ask for. A node that has room leaves each function at its first check.
 
 // limitsOf returns the limits of a group. One that has appeared since the last pass gets those of the clients without a group.
 func (sp *space) limitsOf(group string) *spaceplan.GroupLimits {
@@ -207,3 +212,156 @@ func (e *Engine) groupOfClient(clientID string) (group string) {
 	}
 	return group
 }
+
+// This part connects a tenant's max_storage to package spaceplan, and checks it between two passes.
+
+// addQuotas gives the groups of c their storage quotas.
+func (sp *space) addQuotas(c *spaceplan.Census) {
+	for _, t := range sp.e.tenants.all() {
+		g, d := c.ByName[t.topics], t.definition.Load()
+		if g == nil || d.MaxStorage <= 0 || sp.e.guest != nil {
+			t.space.ClearStored()
+			continue
+		}
+		o := t.otherNodes()
+		q := &spaceplan.Quota{
+			Tenant: &t.space, Max: d.MaxStorage, ClusterScope: d.ClusterScope, HandedOver: t.handedOver.Load(),
+			PeersSize: o.sum[quotaStorage], PeersMoved: o.sum[usageMoved],
+			Nodes: o.nodes, Epoch: o.epoch, Complete: o.complete, Confirmed: o.confirmed[quotaStorage],
+		}
+		q.OnNode, q.InCluster = o.limits(d, quotaStorage)
+		for _, u := range o.reports {
+			q.Peers = append(q.Peers, fair.Holder{Size: u[quotaStorage], Fixed: u[usageFixed]})
+			q.PeersClean = append(q.PeersClean, fair.Holder{Size: u[usageClean]})
+		}
+		g.Quota = q
+	}
+}
+
+// exceedsQuota reports whether the tenant of a topic has no room for a publisher to have that many retained or delayed messages.
+// Unlike the levels of a pass, this is exact at each request, so no burst can take the eighth that is left for queues.
+func (sp *space) exceedsQuota(topic string, x amount) bool {
+	t := sp.e.tenants.ofTopic(topic)
+	if t == nil {
+		return false
+	}
+	quota := min(t.definition.Load().MaxStorage, spaceplan.UnlimitedDisk)
+	if quota == 0 {
+		return false
+	}
+	_, retained, _ := sp.retained.of(owner{group: t.topics})
+	_, delayed, _ := sp.delayed.of(owner{group: t.topics})
+	return !fair.Admits(quota-quota/8, retained.plus(delayed).disk(), 0, x.disk())
+}
+
+// noteVolatile starts a pass early if a client of t gets many messages that the store does not see. The caller may hold Session.mu.
+func (sp *space) noteVolatile(t *tenant, size int, now int64) {
+	if quota := t.definition.Load().MaxStorage; quota > 0 && t.volatile.Add(int64(size)) > quota/16 && now >= sp.restsUntil.Load() {
+		t.volatile.Store(0)
+		sp.measuring.start()
+	}
+}
+
+// A ledger records who has put how much into a pool that belongs to no session: retained messages, delayed messages or replays.
+// Its lock is a leaf.
+type ledger struct {
+	refusedAt, reportedAt atomic.Int64 // see notePoolLimit
+
+	mu       sync.Mutex
+	total    amount
+	groups   map[string]*amount
+	accounts map[owner]*account
+}
+
+// An owner is a client, with its group as far as that is known at the time.
+type owner struct{ group, clientID string }
+
+type account struct {
+	amount
+	topic string // of its first message, for finding its mountpoint
+}
+
+// An amount is a number of items and the size of their content.
+type amount struct{ n, bytes int64 }
+
+func amountOf(m *Message) amount { return amount{1, int64(message.Size(m))} }
+
+func (a amount) plus(b amount) amount { return amount{a.n + b.n, a.bytes + b.bytes} }
+func (a amount) negated() amount      { return amount{-a.n, -a.bytes} }
+
+// disk and memory return the real size of that many messages.
+func (a amount) disk() int64   { return a.bytes + a.n*sizeMessage }
+func (a amount) memory() int64 { return a.bytes + a.n*queue.DeliveryOverhead }
+
+// add adds x, which may be negative, to an account.
+func (l *ledger) add(o owner, topic string, x amount) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.accounts == nil {
+		l.accounts, l.groups = map[owner]*account{}, map[string]*amount{}
+	}
+	l.total = l.total.plus(x)
+	a := l.accounts[o]
+	if a == nil {
+		a = &account{topic: topic}
+		l.accounts[o] = a
+	}
+	if a.amount = a.plus(x); a.amount == (amount{}) {
+		delete(l.accounts, o)
+	}
+	g := l.groups[o.group]
+	if g == nil {
+		g = new(amount)
+		l.groups[o.group] = g
+	}
+	if *g = g.plus(x); *g == (amount{}) {
+		delete(l.groups, o.group)
+	}
+}
+
+// of returns the content of the pool, and the parts that belong to the group of o and to o.
+func (l *ledger) of(o owner) (total, group, own amount) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if a := l.accounts[o]; a != nil {
+		own = a.amount
+	}
+	if g := l.groups[o.group]; g != nil {
+		group = *g
+	}
+	return l.total, group, own
+}
+
+// each calls f for all accounts, with the ledger locked.
+func (l *ledger) each(f func(owner, account)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for o, a := range l.accounts {
+		f(o, *a)
+	}
+}
+
+// admits reports whether o may add to a pool with the given limits, of which 0 means none. A tenant gets at most a quarter.
+func (l *ledger) admits(o owner, limit amount) bool {
+	total, group, own := l.of(o)
+	if o.group == "" {
+		group = amount{}
+	}
+	within := func(limit, total, group, own int64) bool {
+		return limit == 0 || fair.Admits(limit, total, group, own) && (tenantPrefixOf(o.group) == "" || 4*group < limit)
+	}
+	return within(limit.n, total.n, group.n, own.n) && within(limit.bytes, total.bytes, group.bytes, own.bytes)
+}
+
+// tenantPrefixOf returns the part of a topic or mountpoint that names its tenant, or "".
+func tenantPrefixOf(name string) string {
+	if rest, ok := strings.CutPrefix(name, topic.TenantPrefix); ok {
+		if i := strings.IndexByte(rest, '/'); i >= 0 {
+			return name[:len(topic.TenantPrefix)+i+1]
+		}
+	}
+	return ""
+}
+
+// ownerOf returns the owner of a retained message.
+func ownerOf(m *Message) owner { return owner{tenantPrefixOf(m.Topic), m.From} }

@@ -36,7 +36,7 @@ var mutations = []mutants.Mutation{
 	},
 	{
 		Name: "clients are not claimed in the registry",
-		File: "engine/home_claims.go",
+		File: "engine/home.go",
 		Old:  "	h := hm.registry()\n	if h == nil {\n		return Fence{}, packet.Success\n",
 		New:  "	h := hm.registry()\n	if h == nil || len(id) > 0 {\n		return Fence{}, packet.Success\n",
 		Test: "TestFaults",

@@ -525,7 +525,7 @@ var (
 	BackupFailed = declare("backup_failed", Definition{
 		Severity: Warning, Title: "The last full backup failed",
 		Cause:  "The last full backup through this node failed.",
-		Advice: "[Backup](../guides/backup.md#when-a-node-is-down)",
+		Advice: "[Backup](backup.md#when-a-node-is-down)",
 	})
 	ListenerClosed = declare("listener_closed", Definition{
 		Severity: Critical, Title: "A configured listener is not open", Page: "listeners",
@@ -545,7 +545,7 @@ var (
 	RestoreIncomplete = declare("restore_incomplete", Definition{
 		Severity: Critical, Title: "Clients are rejected after an incomplete restore",
 		Cause:  "The node rejects clients because a restore is incomplete, or because it waits for one.",
-		Advice: "[An incomplete restore](../guides/backup.md#an-incomplete-restore)",
+		Advice: "[An incomplete restore](backup.md#an-incomplete-restore)",
 		Hides:  []*Definition{NotServing},
 	})
 	SettingsRejected = declare("settings_rejected", Definition{

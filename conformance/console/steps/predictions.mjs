@@ -104,7 +104,7 @@ export default async function ({ page, main, dialog, step, go, button, field, ro
 		same(await main.getByText('Publish: allowed').count(), 0, 'verdicts about the topic of a missing user')
 		await testAccess({ Listener: 'mqtt:tcp open' }, 'Log in: allowed')
 		await page.setViewportSize({ width: 375, height: 800 })
-		await testAccess({ Username: 'bob', Topic: 'secret' }, 'Publish: denied', /deny all secret/)
+		await testAccess({ Username: 'bob', Topic: 'secret' }, 'Log in: depends on', 'Publish: denied', /deny all secret/)
 		for (const view of ['rules', 'sinks', 'keys']) await go(view).then(() => inspect(`${view} on a phone`))
 		await page.setViewportSize({ width: 1280, height: 900 })
 	})

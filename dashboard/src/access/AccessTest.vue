@@ -39,7 +39,10 @@ function verdict(what: string, { allowed, depends_on, withheld }: Omit<component
 }
 const verdicts = computed(() => {
 	const r = answer.value
-	return r ? [verdict(a.log_in, r), ...(r.publish ? [verdict(a.publish, r.publish)] : []), ...(r.subscribe ? [verdict(a.subscribe, r.subscribe)] : [])] : []
+	if (!r) return []
+	const isLoginAssumed = !r.allowed && r.publish !== undefined // a topic is tested only after a login, real or assumed
+	const login = verdict(a.log_in, { allowed: r.allowed, depends_on: isLoginAssumed ? a.credentials : undefined })
+	return [login, ...(r.publish ? [verdict(a.publish, r.publish)] : []), ...(r.subscribe ? [verdict(a.subscribe, r.subscribe)] : [])]
 })
 const answers = computed((): Answer[] => {
 	const r = answer.value

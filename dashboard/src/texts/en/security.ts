@@ -80,6 +80,7 @@ export default {
 		lifted: (who: string) => `Lifted the ban on ${who}.`,
 		may: 'Test access',
 		depends_on: (fact: string) => `depends on ${fact}`,
+		credentials: 'the client’s credentials',
 		except: (topics: string) => `allowed, except for ${topics}`,
 		test_about: 'Tests whether a client could log in, and publish and subscribe to a topic. No connection is made.',
 		log_in: 'Log in',

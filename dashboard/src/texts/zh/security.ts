@@ -81,6 +81,7 @@ const zh: typeof en = {
 		lifted: (who) => `${who} 可以重新连接。`,
 		may: '测试权限',
 		depends_on: (fact) => `取决于 ${fact}`,
+		credentials: '客户端的凭据',
 		except: (topics) => `允许，但不包括 ${topics}`,
 		test_about: '该客户端能否登录，能否在该主题发布和订阅？不会建立任何连接。',
 		log_in: '登录',

@@ -13,7 +13,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-func allowing(topics ...string) []AccessRule { return append([]AccessRule{}, listOf("", topics...).Rules...) }
+func allowing(topics ...string) []AccessRule {
+	return append([]AccessRule{}, listOf("", topics...).Rules...)
+}
 
 func joining(usernames ...string) (all []Membership) {
 	for _, name := range usernames {

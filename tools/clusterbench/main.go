@@ -160,7 +160,9 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	}
 	b.mqload = filepath.Join(b.work, "mqload")
 	builds := map[string]string{}
-	if slices.ContainsFunc(parts, func(p string) bool { return p != "connected" && p != "quiet" && !hasDevices(p) && !strings.HasPrefix(p, "elect-") }) {
+	if slices.ContainsFunc(parts, func(p string) bool {
+		return p != "connected" && p != "quiet" && !hasDevices(p) && !strings.HasPrefix(p, "elect-")
+	}) {
 		builds[b.mqload] = "./tools/mqload"
 	}
 	if b.program == "" && !slices.Equal(parts, []string{"connected"}) {

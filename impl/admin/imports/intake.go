@@ -104,8 +104,8 @@ type batch struct {
 
 	mu          sync.Mutex
 	tallies     api.ImportTallies // guarded by mu
-	lacksMemory bool // guarded by mu
-	page        []byte // guarded by mu: the new receipts
+	lacksMemory bool              // guarded by mu
+	page        []byte            // guarded by mu: the new receipts
 }
 
 // errKept means that an item was skipped, because it has expired or this node has a newer or local version of it.

@@ -79,7 +79,9 @@ func Wakeups(pid int) (sum int64, err error) {
 }
 
 // Written returns the bytes that a process has caused to be written to a disk.
-func Written(pid int) (int64, error) { return readField(fmt.Sprintf("/proc/%d/io", pid), "write_bytes") }
+func Written(pid int) (int64, error) {
+	return readField(fmt.Sprintf("/proc/%d/io", pid), "write_bytes")
+}
 
 func statusField(pid int, name string) (int64, error) {
 	return readField(fmt.Sprintf("/proc/%d/status", pid), name)

@@ -100,7 +100,7 @@ RACE = -race -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=go.yaml.
 RACED = $(RACED_CORE) $(RACED_REST)
 RACED_CORE = ./engine ./engine/transport ./engine/store ./raftstore ./cluster/...
 RACED_REST = ./engine/inproc ./engine/topic \
-	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
+	$(addprefix ./impl/,admin diagnosis diagnosis/events diagnosis/explain peer) ./node/websocket ./node/internal/host ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
 UNRACED = TrieEqualsNaive|NamesEqualNaive|TrieMemory|Output|QueueEqualsList|StalledQoS0SubscriberIsBounded|SimulationCatchesPlantedErrors
 race race-all race-compile repeat-race: export CGO_ENABLED = 1

@@ -28,6 +28,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/nodes"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/events"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/explain"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/openapi/openapitest"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -91,6 +93,8 @@ func newBench(t testing.TB, keys ...string) *bench {
 			return map[string]*x509.Certificate{"mqtt:ssl external": {NotAfter: time.Unix(2e9, 0)}}
 		},
 	}, c)
+	all.Events = events.New(events.Options{Node: "emqx@127.0.0.1", Engine: b.engine, Config: b.cfg.Load}, c)
+	all.Explainer = explain.New(explain.Options{Node: "emqx@127.0.0.1", Engine: b.engine, Config: b.cfg.Load, Events: all.Events, Row: all.Monitor.Row}, c)
 	all.Publisher = clients.NewPublisher(c)
 	all.Clients = clients.New(c, all.Monitor, all.Access)
 	b.server, err = New(Options{Admin: all, Config: b.cfg.Load, Logger: logger, Ready: func() error { return b.ready }, Changes: func() error { return b.changes },

@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/checklist"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 )
@@ -26,9 +26,9 @@ func (n controlled) Endpoints() (rows []api.Endpoint) {
 }
 
 // clientListeners returns the listeners that the checklist probes.
-func (n *Node) clientListeners() (all []diagnosis.ClientListener) {
+func (n *Node) clientListeners() (all []checklist.Listener) {
 	for _, l := range n.listeners.Endpoints() {
-		all = append(all, diagnosis.ClientListener{
+		all = append(all, checklist.Listener{
 			Listener: l.Engine, Name: l.Name, Address: l.Address, RequiresCert: l.RequiresCert, IsEncrypted: l.IsEncrypted, IsProxied: l.IsProxied,
 		})
 	}

@@ -204,7 +204,7 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 	n.logging.configure(next)
 	n.monitor.Configure(next)
 	if n.mgmt.services != nil { // otherwise it reads the configuration when it is created
-		n.mgmt.services.Monitor.Configure()
+		n.mgmt.services.Events.Configure()
 		n.mgmt.services.Streams.Reconfigured()
 	}
 	n.reviseAccess()

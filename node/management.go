@@ -22,6 +22,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/tenants"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/checklist"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/events"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/explain"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
@@ -104,14 +107,17 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Certificates: n.certificatesToExpire, RenewsItself: n.renewsItself,
 		Endpoints: controlled{n}.Endpoints, ClusterStatus: (*members)(n).Status, DefaultPassword: s.Accounts.DefaultPassword,
 		CopiesBytes: n.copiesBytes, MemoryLimit: int64(n.memory.Limit()), Status: n.status, IsTiebreaker: n.IsTiebreaker(),
-		Checklist: diagnosis.ChecklistSources{
-			Listeners: n.clientListeners, Certificates: controlled{n}.Certificates, Overrides: controlled{n}.Overrides,
-			AccessDifferences: access.ReportDifferences, Descriptors: n.limits.Descriptors,
-			TrustedNetworks: func() []netip.Prefix { return n.acl.inEffect().TrustedNetworks() },
-			Risks:           n.findRisks,
-			Rules:           n.acl.chain,
-			RackRisk:        n.replicator.DescribeRackRisk,
-		},
+	}, c)
+	s.Events = events.New(events.Options{Node: n.name, Engine: n.engine, Config: n.Config}, c)
+	s.Explainer = explain.New(explain.Options{
+		Node: n.name, Engine: n.engine, Config: n.Config, Events: s.Events, Plugins: n.plugins, Row: s.Monitor.Row, ClusterStatus: (*members)(n).Status,
+	}, c)
+	s.Checklist = checklist.New(checklist.Options{
+		Engine: n.engine, Config: n.Config, Monitor: s.Monitor, Status: n.status, IsTiebreaker: n.IsTiebreaker(),
+		Dir: n.data.path, MemoryLimit: int64(n.memory.Limit()), Descriptors: n.limits.Descriptors, CopiesBytes: n.copiesBytes,
+		DefaultPassword: s.Accounts.DefaultPassword, Listeners: n.clientListeners, Certificates: controlled{n}.Certificates, Overrides: controlled{n}.Overrides,
+		Risks: n.findRisks, Rules: n.acl.chain, RackRisk: n.replicator.DescribeRackRisk, AccessDifferences: access.ReportDifferences,
+		TrustedNetworks: func() []netip.Prefix { return n.acl.inEffect().TrustedNetworks() },
 	}, c)
 	s.Clients = clients.New(c, s.Monitor, s.Access)
 	s.Publisher = clients.NewPublisher(c)

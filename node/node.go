@@ -334,6 +334,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	n.background.Go(func() { n.mgmt.services.Accounts.RunLogouts(background) })
 	n.background.Go(func() { n.mgmt.services.Accounts.OIDC().Run(background) })
 	n.background.Go(func() { n.mgmt.services.Monitor.Run(background) })
+	n.background.Go(func() { n.mgmt.services.Events.Run(background) })
 	n.background.Go(func() { n.mgmt.services.Rules.Run(background) })
 	n.background.Go(func() { n.mgmt.services.Streams.Run(background) })
 	n.background.Go(func() { n.mgmt.services.Access.Run(background) })

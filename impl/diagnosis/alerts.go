@@ -15,6 +15,8 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/events"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/disk"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
@@ -74,7 +76,7 @@ var lingering = map[api.TroubleKind]bool{api.TroubleKindSlowConsumer: true, api.
 // detectAlerts computes this node's alerts at the end of a round.
 func (m *Monitor) detectAlerts(now *round, last *round) []api.Trouble {
 	at := now.ended
-	if offset := m.clock.offset(); offset != m.knownOffset { // the wall clock was stepped
+	if offset := m.clock.Offset(); offset != m.knownOffset { // the wall clock was stepped
 		for key, t := range m.known {
 			t.Since = t.Since.Add(time.Duration(offset - m.knownOffset))
 			m.known[key] = t
@@ -165,21 +167,21 @@ func (m *Monitor) alarms(raised []engine.Alarm, sampled []api.Trouble) (found []
 	for _, a := range raised {
 		switch d, subject := alarm.Lookup(a.ID); {
 		case d == alarm.NotServing && m.o.Status().Cause == gate.Inheriting: // no other alarm says what a new node lacks
-			found = append(found, m.alertOf(a))
+			found = append(found, m.AlertOf(a))
 		case slices.Contains(hidden, d):
 		case d.Sampled != nil && d.Sampled(subject):
 		case d.Scope == alarm.Machine && !m.activity.remoteSeen.Load():
 		case d == alarm.CPUHighWatermark && slices.ContainsFunc(sampled, explainsCPULoad):
 		case d == alarm.StoreNearlyFull && hasKind(sampled, api.TroubleKindDiskFull):
 		default:
-			found = append(found, m.alertOf(a))
+			found = append(found, m.AlertOf(a))
 		}
 	}
 	return found
 }
 
-// alertOf returns the alert of an alarm.
-func (m *Monitor) alertOf(a engine.Alarm) api.Trouble {
+// AlertOf returns the alert of an alarm.
+func (m *Monitor) AlertOf(a engine.Alarm) api.Trouble {
 	d, subject := alarm.Lookup(a.ID)
 	t := api.Trouble{
 		Kind: api.TroubleKind(d.Alert), Severity: api.Warning, Since: a.RaisedAt.UTC(), Node: &m.o.Node, Figures: numbers{},
@@ -206,7 +208,7 @@ func (m *Monitor) alertOf(a engine.Alarm) api.Trouble {
 		plugin, _, _ := strings.Cut(subject, ".")
 		t.Name = &plugin
 	case api.TroubleKindNodeAway:
-		if r := m.replication(); r != nil && r.Copies > 1 {
+		if r := m.Replication(); r != nil && r.Copies > 1 {
 			t.Figures["copies"] = float64(r.Copies)
 		}
 		t.Message = m.describeNodeDown(subject, a.Summary, t.Figures["copies"] > 1)
@@ -348,7 +350,7 @@ func (m *Monitor) disk(now, last *round) (found []api.Trouble) {
 			})
 		}
 	}
-	if free, all, ok := diskFree(m.o.Dir); ok && err == nil && free < freeBytes && float64(free) < freeShare*float64(all) {
+	if free, all, ok := disk.Free(m.o.Dir); ok && err == nil && free < freeBytes && float64(free) < freeShare*float64(all) {
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindDiskFull, Severity: api.Critical, Figures: numbers{"free": float64(free), "size": float64(all)},
 			Message: fmt.Sprintf("The disk of the data directory is almost full: %d MB free.", free>>20),
@@ -546,9 +548,9 @@ func (m *Monitor) subscribesToAny(id string, topics []api.BusyTopic) bool {
 
 // repeatAlerts returns alerts for repeated reconnects, rejected logins and denied topics.
 func (m *Monitor) repeatAlerts(at time.Time) (found []api.Trouble) {
-	now := m.clock.at(at)
+	now := m.clock.At(at)
 	var back, users, peers, deniedTopics alertGroup
-	start := func(r *repeat) time.Time { return m.clock.wall(r.first) }
+	start := func(r *repeat) time.Time { return m.clock.Wall(r.first) }
 	m.activity.reconnects.each(now, repeatThreshold, func(id string, n int, r *repeat) {
 		if r.stopped(now) {
 			return
@@ -587,7 +589,7 @@ func (m *Monitor) repeatAlerts(at time.Time) (found []api.Trouble) {
 				n, describeRefusal(ev), ev.Peer.Addr().Unmap()),
 		}
 		if ev.Client.HasUsername {
-			t.Username = new(maskToken(ev.Client.Username))
+			t.Username = new(events.MaskToken(ev.Client.Username))
 		}
 		users.add(float64(n), t)
 	})
@@ -620,7 +622,7 @@ func (m *Monitor) alerts(ctx context.Context, _ struct{}) (api.Troubles, error) 
 	if m.activity.remoteSeen.Load() && m.hasDashboard(ctx) && m.o.DefaultPassword() {
 		name := "admin"
 		items = append(items, api.Trouble{
-			Kind: api.TroubleKindDefaultPassword, Severity: api.Notice, Username: &name, Since: m.clock.wall(m.clock.at(m.begun)), Figures: numbers{},
+			Kind: api.TroubleKindDefaultPassword, Severity: api.Notice, Username: &name, Since: m.clock.Wall(m.clock.At(m.begun)), Figures: numbers{},
 			Message: "The admin user still has the default password. It is only accepted from localhost, but a local proxy can expose it to everyone.",
 		})
 	}

@@ -17,7 +17,7 @@ import (
 func TestPastAlerts(t *testing.T) {
 	dir := t.TempDir()
 	start := func() (*world, *historyWriter) {
-		w := newNode(t, "n0", "", nil)
+		w := newNode(t, "n0")
 		w.m.o.Dir = dir
 		k := &historyWriter{m: w.m}
 		k.step(t.Context(), false)
@@ -77,7 +77,7 @@ func TestPastAlertsAreLimited(t *testing.T) {
 }
 
 func TestAlertHasOneCause(t *testing.T) {
-	m := newNode(t, "n0", "", nil).m
+	m := newNode(t, "n0").m
 	const pgx = "failed to connect to `user=root database=mqtt`: 10.0.0.1:5432 (db): "
 	for chain, want := range map[string]string{
 		pgx + "failed SASL auth: FATAL: password authentication failed":                                                                                       "password authentication failed",
@@ -88,7 +88,7 @@ func TestAlertHasOneCause(t *testing.T) {
 		"to fix it, run: lacewing ctl sinks list":                                                                                                             "to fix it, run: lacewing ctl sinks list",
 	} {
 		a := alarm.PluginAway.NewFor("sink db cannot write", "plugin rule_engine: "+chain)
-		if got := m.alertOf(a).Message; got != "Sink db cannot write: "+want+"." {
+		if got := m.AlertOf(a).Message; got != "Sink db cannot write: "+want+"." {
 			t.Errorf("%s: got %q, want the cause %q", chain, got, want)
 		}
 	}

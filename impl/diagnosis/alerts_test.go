@@ -22,6 +22,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -46,6 +47,18 @@ func (d *slowDisk) Stats() engine.StoreStats {
 	st.Syncs = d.syncs.Add(10)
 	st.SyncTime = time.Duration(d.took.Add(10 * d.sync.Load()))
 	return st
+}
+
+// world is a node on the real clock, with its Monitor.
+type world struct {
+	*testnode.Node
+	m *Monitor
+}
+
+func newNode(t testing.TB, id string) *world {
+	t.Helper()
+	n := testnode.New(t, id, "", nil)
+	return &world{n, New(Options{Node: n.Name, Engine: n.Engine, Config: n.Config, Logger: slog.New(slog.DiscardHandler)}, n.Cluster)}
 }
 
 // watched is a node with clients that a Monitor looks at whenever its clock has gone on for ten seconds.

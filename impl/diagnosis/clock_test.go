@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/events"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -25,6 +26,8 @@ func TestClockSteps(t *testing.T) {
 			o := w.m.o
 			o.Now = func() time.Time { return testkit.StepWall(base.Add(w.Now().Sub(start)), stepped) }
 			w.m = New(o, &admin.Cluster{Queries: admin.Queries{}})
+			local := admin.NewLocal(admin.LocalOptions{Name: o.Node, Engine: o.Engine, Config: o.Config})
+			log := events.New(events.Options{Node: o.Node, Engine: o.Engine, Config: o.Config, Now: o.Now}, admin.NewCluster(local, nil, nil, o.Logger))
 			reconnect := func() { w.say(w.connect("flaky"), &packet.Disconnect{}) }
 			w.roundOf(reconnect)
 
@@ -38,9 +41,9 @@ func TestClockSteps(t *testing.T) {
 			}
 			reconnect()
 			w.connect("latest")
-			events, err := w.m.events.events(t.Context(), api.ListEventsParams{Kind: new(api.EventKindConnected)})
+			listed, err := log.List(t.Context(), api.ListEventsParams{Kind: new(api.EventKindConnected)})
 			testkit.Must(t, err)
-			if e := events.Items; len(e) != 2 || e[0].ClientId != "latest" || e[1].Count != 11 || o.Now().Sub(*e[1].First).Abs() > time.Minute {
+			if e := listed.Items; len(e) != 2 || e[0].ClientId != "latest" || e[1].Count != 11 || o.Now().Sub(*e[1].First).Abs() > time.Minute {
 				t.Errorf("got events %+v, want the latest client, then 11 recent connects", e)
 			}
 			for range 8 {
@@ -57,7 +60,7 @@ func TestClockSteps(t *testing.T) {
 func TestHistoryAfterClockStep(t *testing.T) {
 	caller := time.Date(2026, 5, 6, 7, 0, 0, 0, time.UTC)
 	for _, now := range []time.Time{caller.Add(-24 * time.Hour), time.Unix(100, 0)} {
-		w := newNode(t, "n0", "", nil)
+		w := newNode(t, "n0")
 		w.m.o.Dir, w.m.o.Now = t.TempDir(), func() time.Time { return now }
 		(&historyWriter{m: w.m}).step(t.Context(), false)
 		for _, r := range []HistoryRange{{From: caller.Add(-time.Hour)}, {Last: 10 * time.Minute}, {}} {

@@ -1,8 +1,8 @@
-// Package diagnosis monitors the clients, topics and nodes of a cluster. It provides alerts, the event log, the metrics
-// history, the production checklist, and explanations of why a message does or does not reach a client.
-// It changes nothing in the cluster.
+// Package diagnosis monitors the clients, topics and nodes of a cluster. It provides alerts, top lists and the metrics
+// history. The packages below it have the event log, the production checklist, and the explanation of a message's path.
+// None of them changes anything in the cluster.
 //
-// Each node monitors itself: it samples its engine's counters and keeps recent events and a week of metrics. The node
+// Each node monitors itself: it samples its engine's counters and keeps a week of metrics. The node
 // that receives an API request queries all nodes and merges their results. Results use the generated types of the
 // Lacewing API, in which an alert is called a Trouble and a metric a Figure.
 package diagnosis
@@ -21,6 +21,7 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/history"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/clock"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
@@ -50,29 +51,24 @@ type Options struct {
 	MemoryLimit int64
 	// DefaultPassword reports whether an admin user still has the default password.
 	DefaultPassword func() bool
-	// Plugins provides the node's plugins and rules. It may be nil.
+	// Plugins provides the node's plugins. It may be nil.
 	Plugins *plugins.Set
 	// Status returns the node's state. If it is nil, the node counts as serving.
 	Status func() gate.Status
 	// IsTiebreaker says that the node never serves clients.
 	IsTiebreaker bool
-	// Checklist is required for [Monitor.Checklist], together with CopiesBytes.
-	Checklist ChecklistSources
 }
 
 // Monitor monitors one node and queries the others. It is safe for concurrent use.
 type Monitor struct {
-	knownPasswords atomic.Value // a map[raftstore.Hash]bool with the results of checkKnownAdminPasswords
-
 	o       Options
 	cluster *admin.Cluster // used to query all nodes
-	clock   *steadyClock
+	clock   *clock.Steady
 
 	sampler
 	sampling, recording postponable
 	history             atomic.Pointer[history.File]           // nil while the history is disabled
 	metrics             atomic.Pointer[[history.Width]float32] // latest values, indexed like metrics; nil before the first reading
-	events              *eventLog
 	watches             watches
 	past                pastAlerts
 	// drainRequests counts the requests to drain this node that are being checked.
@@ -87,21 +83,17 @@ func New(o Options, c *admin.Cluster) *Monitor {
 	if o.Status == nil {
 		o.Status = func() gate.Status { return gate.Status{State: gate.Serving} }
 	}
-	m := &Monitor{o: o, cluster: c, clock: &steadyClock{read: o.Now, start: o.Now()}}
+	m := &Monitor{o: o, cluster: c, clock: clock.NewSteady(o.Now)}
 	q := c.Queries
 	m.watch(q)
 	askHistory.Answer(q, m.ownHistory)
 	askPastAlerts.Answer(q, m.ownPastAlerts)
-	askChecklist.Answer(q, m.ownChecklist)
 	askGauges.Answer(q, m.gauges)
 	askLoad.Answer(q, m.load)
 	askState.Answer(q, m.state)
-	m.events = newEventLog(&m.o, m.clock)
-	askEvents.Answer(q, m.events.events)
 	askPackets.Answer(q, m.packets)
 	m.answerMessages(q)
 	m.answerSetup(q)
-	m.answerExplain(q)
 	return m
 }
 
@@ -109,7 +101,6 @@ func New(o Options, c *admin.Cluster) *Monitor {
 func (m *Monitor) Run(ctx context.Context) {
 	var parts sync.WaitGroup
 	parts.Go(func() { m.keepHistory(ctx) })
-	parts.Go(func() { m.events.run(ctx) })
 	parts.Go(func() { m.runSampler(ctx) })
 	parts.Go(func() { m.watchServing(ctx) })
 	parts.Wait()
@@ -120,6 +111,3 @@ func (m *Monitor) Refresh(ctx context.Context) {
 	m.sampling.catchUp(ctx)
 	m.recording.catchUp(ctx)
 }
-
-// Configure applies the current configuration. Call it after each change.
-func (m *Monitor) Configure() { m.events.configure() }

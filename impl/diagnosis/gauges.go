@@ -46,7 +46,7 @@ func (m *Monitor) Gauges(ctx context.Context) (Gauges, error) { return m.gauges(
 
 // gauges handles askGauges on this node.
 func (m *Monitor) gauges(context.Context, struct{}) (Gauges, error) {
-	g := Gauges{Alarms: Counts{}, Alerts: Counts{}, AlarmAlerts: Counts{}, Replication: m.replication()}
+	g := Gauges{Alarms: Counts{}, Alerts: Counts{}, AlarmAlerts: Counts{}, Replication: m.Replication()}
 	for _, a := range m.o.Engine.Alarms().List() {
 		name, _, _ := strings.Cut(a.ID, ".")
 		g.Alarms.add(name, a.Severity, 1)

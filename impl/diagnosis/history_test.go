@@ -12,6 +12,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/history"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -19,9 +20,9 @@ import (
 
 // TestHistoryOfTwoNodes keeps two nodes for half a minute each, one later than the other, changes a setting of both, and asks one of them.
 func TestHistoryOfTwoNodes(t *testing.T) {
-	nodes := [2]*world{newNode(t, "n0", "", nil), newNode(t, "n1", "", nil)}
-	nodes[0].peers, nodes[1].peers = []admin.Node{far{nodes[1].local}}, []admin.Node{far{nodes[0].local}}
-	nodes[0].connect("client")
+	nodes := [2]*world{newNode(t, "n0"), newNode(t, "n1")}
+	nodes[0].Peers, nodes[1].Peers = []admin.Node{testnode.Remote{Node: nodes[1].Local}}, []admin.Node{testnode.Remote{Node: nodes[0].Local}}
+	nodes[0].Connect("client")
 	now := time.Date(2026, 5, 6, 7, 0, 0, 0, time.UTC)
 	var writers [2]*historyWriter
 	for i, w := range nodes {
@@ -106,7 +107,7 @@ func TestChartFillsARestButNotAPause(t *testing.T) {
 		"a pause":                   {2 * time.Minute, 11},
 	} {
 		testkit.RunBubble(t, name, func(t *testing.T) {
-			w := newNode(t, "n", "", nil)
+			w := newNode(t, "n")
 			w.m.o.Dir = t.TempDir()
 			time.Sleep(periodic.Until(periodic.RestPeriod))
 			k, began := &historyWriter{m: w.m}, time.Now()
@@ -152,4 +153,17 @@ func TestRequestRunsPostponedWork(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestJoinMarks(t *testing.T) {
+	at := time.Unix(1000, 0)
+	a, b := "a", "b"
+	got := joinMarks([]api.Mark{
+		{At: at, Node: &a, Kind: "started", Text: "s"}, {At: at.Add(time.Minute), Node: &a, Kind: "setting", Text: "x"},
+		{At: at, Node: &b, Kind: "started", Text: "s"}, {At: at.Add(70 * time.Second), Node: &b, Kind: "setting", Text: "x"},
+		{At: at.Add(3 * time.Minute), Node: &b, Kind: "setting", Text: "x"},
+	})
+	if len(got) != 4 || got[2].Node != nil || got[3].Node != &b {
+		t.Errorf("got %+v", got)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/disk"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 )
@@ -36,7 +37,7 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (nodeReport, error) {
 	if m.o.CopiesBytes != nil {
 		s.DiskCopies = new(m.o.CopiesBytes())
 	}
-	if free, _, ok := diskFree(m.o.Dir); ok {
+	if free, _, ok := disk.Free(m.o.Dir); ok {
 		s.DiskFree = new(int64(free))
 	}
 	if fault != nil && !errors.Is(fault, engine.ErrNoQuorum) {
@@ -90,6 +91,15 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (nodeReport, error) {
 	}
 	s.Links = &links
 	return s, nil
+}
+
+// LargestPeerStoreLimit returns the largest store.max_bytes of the other nodes that answer.
+func (m *Monitor) LargestPeerStoreLimit(ctx context.Context) (limit int64) {
+	reports, _ := admin.OnEach(ctx, m.cluster.Peers(), askState.With(struct{}{})) // the report of a node that fails is empty
+	for _, r := range reports {
+		limit = max(limit, r.StoreLimit)
+	}
+	return limit
 }
 
 // describeLink combines the link to a node with the measurements of the network to it.

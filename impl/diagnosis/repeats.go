@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/clock"
 )
 
 // repeatWindow is the period over which repeated events are counted.
@@ -21,7 +22,7 @@ const maxRepeats = 10000
 type repeat struct {
 	minutes     [repeatWindow / time.Minute]uint32 // counts per minute, as a ring
 	minute      int64                              // minute of the last occurrence
-	first, last int64                              // steadyClock nanoseconds
+	first, last int64                              // nanoseconds of a clock.Steady
 	takeovers   int                                // occurrences that were session takeovers
 	oversized   string                             // describes the last packet for whose size the client was disconnected
 	event       engine.ClientEvent                 // the last occurrence
@@ -131,7 +132,7 @@ func (t *repeats) each(now int64, minCount int, f func(who string, n int, r *rep
 
 // activity counts repeated client events reported by the engine.
 type activity struct {
-	clock        *steadyClock
+	clock        *clock.Steady
 	seed         maphash.Seed
 	seen         []uint32    // fingerprints of recent client IDs; only a returning client gets a table entry
 	mu           sync.Mutex  // guards seen
@@ -144,7 +145,7 @@ type activity struct {
 
 // happened is the engine hook for client events.
 func (h *activity) happened(ev engine.ClientEvent) {
-	now := h.clock.now()
+	now := h.clock.Now()
 	id := ev.Client.ClientID
 	switch ev.Kind {
 	case engine.ClientCame:

@@ -59,8 +59,8 @@ func mergeReplication(view *nodeapi.Replication, hosted []nodeapi.Home) *api.Rep
 	return out
 }
 
-// replication returns this node's view of replication, or nil if the node is not in a cluster.
-func (m *Monitor) replication() *nodeapi.Replication {
+// Replication returns this node's view of replication, or nil if the node is not in a cluster.
+func (m *Monitor) Replication() *nodeapi.Replication {
 	if m.o.ClusterStatus == nil {
 		return nil
 	}

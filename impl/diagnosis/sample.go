@@ -351,7 +351,7 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 		age := max(now.Sub(v.Oldest), 0).Seconds()
 		c.Age = &age
 	}
-	c.Reconnects = m.activity.reconnects.count(v.ClientID, m.clock.at(now))
+	c.Reconnects = m.activity.reconnects.count(v.ClientID, m.clock.At(now))
 	took := milliseconds(ackTime(v, now))
 	if s := m.latest.Load().of(v.ClientID); s != nil {
 		c.In, c.Out = float64(s.in), float64(s.out)

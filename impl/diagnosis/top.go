@@ -130,7 +130,7 @@ func (m *Monitor) topClients(ctx context.Context, p api.TopClientsParams) (api.C
 	by, now := cmp.Or(conv.Deref(p.By), api.ClientFigureQueue), m.o.Now().UnixNano()
 	top, total := ranked[string]{maxLen: cmp.Or(conv.Deref(p.Limit), defaultTop)}, 0
 	if by == api.ClientFigureReconnects {
-		m.activity.reconnects.each(m.clock.now(), 1, func(id string, n int, _ *repeat) {
+		m.activity.reconnects.each(m.clock.Now(), 1, func(id string, n int, _ *repeat) {
 			total++
 			top.put(float64(n), id)
 		})
@@ -264,7 +264,7 @@ func sum(a, b *float64) *float64 {
 
 // SortKey implements clients.Samples. It uses the last round, so that the order is stable from page to page.
 func (m *Monitor) SortKey(by api.ClientOrder) func(id string) float64 {
-	samples, now := m.latest.Load().samples, m.clock.now()
+	samples, now := m.latest.Load().samples, m.clock.Now()
 	return func(id string) float64 {
 		if by == api.ClientOrderReconnects {
 			return float64(m.activity.reconnects.count(id, now))

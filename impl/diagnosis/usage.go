@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -68,12 +67,4 @@ func describeGroup(group string, homes map[string]string) (api.HolderGroupKind, 
 		return api.HolderGroupKind(kind), name
 	}
 	return api.GroupOfMountpoint, group
-}
-
-// isLimited reports whether a client is among this node's largest holders, and has reached its fair share.
-func (m *Monitor) isLimited(id string) bool {
-	u := m.o.Engine.Usage()
-	return slices.ContainsFunc(slices.Concat(u.Disk.Holders, u.Memory.Holders), func(h engine.Holder) bool {
-		return h.Limited && h.Kind == engine.HolderClient && h.Name == id
-	})
 }

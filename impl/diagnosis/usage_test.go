@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -44,20 +43,10 @@ func (n olderNode) Ask(context.Context, string, any) (any, error) {
 	return nil, admin.NodeDownError(n.Name(), errors.New("unknown query"))
 }
 
-// queueFor queues n messages of the given size for a new offline client.
-func (w *world) queueFor(id string, n, size int) {
-	w.connect(id, stays).subscribe(id, 1).Close()
-	from := w.connect("from")
-	for range n {
-		from.publish(id, strings.Repeat("x", size), 1)
-		from.got("")
-	}
-}
-
 func TestUsageNamesANodeThatCannotAnswer(t *testing.T) {
-	w := newWorld(t, "", nil)
-	w.peers = []admin.Node{olderNode{newNode(t, "old", "", nil).local}}
-	w.queueFor("hog", 100, 1000)
+	w := newNode(t, "n")
+	w.Peers = []admin.Node{olderNode{newNode(t, "old").Local}}
+	w.QueueFor("hog", 100, 1000)
 	u, err := w.m.Usage(t.Context(), "")
 	testkit.Must(t, err)
 	if len(u.Items) != 1 || u.Items[0].Node != "n@h" || !slices.Equal(u.Missing, []string{"old@h"}) {
@@ -74,24 +63,11 @@ func TestUsageNamesANodeThatCannotAnswer(t *testing.T) {
 	}
 }
 
-func TestExplainNamesAFairShare(t *testing.T) {
-	w := newWorld(t, "", nil)
-	w.queueFor("hog", 100, 10_000)
-	w.queueFor("modest", 1, 10)
-	w.e.SetMemoryPressure(engine.MemoryHigh)
-	for id, want := range map[string]bool{"hog": true, "modest": false} {
-		steps := w.explain(api.Question{Topic: id, Receiver: &id, Qos: new(1)}).Steps
-		if last := steps[len(steps)-1]; strings.Contains(conv.Deref(last.Advice), "largest space holders") != want {
-			t.Errorf("%s: the last step is %+v", id, last)
-		}
-	}
-}
-
 func TestTopShowsAQueueBeforeItIsSampled(t *testing.T) {
 	w := watch(t, false)
 	from := w.connect("from")
 	queue := func(id string, n int) {
-		w.connect(id, stays).Close()
+		w.connect(id, testnode.Persist).Close()
 		w.subscribe(id, id, 1)
 		for i := range n {
 			w.say(from, &packet.Publish{Topic: []byte(id), QoS: 1, PacketID: uint16(i + 1)})

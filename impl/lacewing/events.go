@@ -11,7 +11,7 @@ import (
 
 // ListEvents implements list_events.
 func (h *handlers) ListEvents(ctx context.Context, r api.ListEventsRequestObject) (api.ListEventsResponseObject, error) {
-	page, err := pageOfEvents(r.Params, func(p api.ListEventsParams) (api.Events, error) { return h.admin.Monitor.Events(ctx, p) })
+	page, err := pageOfEvents(r.Params, func(p api.ListEventsParams) (api.Events, error) { return h.admin.Events.List(ctx, p) })
 	return api.ListEvents200JSONResponse(page), err
 }
 

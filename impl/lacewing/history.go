@@ -27,6 +27,6 @@ func (h *handlers) ListPastTroubles(ctx context.Context, r api.ListPastTroublesR
 
 // Explain implements explain.
 func (h *handlers) Explain(ctx context.Context, r api.ExplainRequestObject) (api.ExplainResponseObject, error) {
-	out, err := h.admin.Monitor.Explain(ctx, *r.Body)
+	out, err := h.admin.Explainer.Explain(ctx, *r.Body)
 	return api.Explain200JSONResponse(out), err
 }

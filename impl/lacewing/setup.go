@@ -17,7 +17,7 @@ func (h *handlers) GetSetup(ctx context.Context, _ api.GetSetupRequestObject) (a
 
 // GetChecklist implements get_checklist.
 func (h *handlers) GetChecklist(ctx context.Context, r api.GetChecklistRequestObject) (api.GetChecklistResponseObject, error) {
-	out, err := h.admin.Monitor.Checklist(ctx, conv.Deref(r.Params.Skip))
+	out, err := h.admin.Checklist.Check(ctx, conv.Deref(r.Params.Skip))
 	return api.GetChecklist200JSONResponse(out), err
 }
 

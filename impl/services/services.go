@@ -15,6 +15,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/tenants"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/checklist"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/events"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/explain"
 )
 
 // Set holds the operations of a node, by subject.
@@ -40,5 +43,8 @@ type Set struct {
 	Tenants      *tenants.Service
 	Backups      *backup.Service
 	Imports      *imports.Service   // lacewing migrate
-	Monitor      *diagnosis.Monitor // alerts, events, history and explanations
+	Monitor      *diagnosis.Monitor // alerts, top lists and history
+	Events       *events.Log
+	Explainer    *explain.Explainer
+	Checklist    *checklist.Checker
 }

@@ -1,50 +1,29 @@
-package diagnosis
+package explain
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/acl"
-	"github.com/lacewing-mqtt/lacewing/engine/inproc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/engine/store"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/events"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
-	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// world is a node with clients, and without a network.
+// world is a node with its Explainer.
 type world struct {
+	*testnode.Node
 	t testing.TB
-	m *Monitor
-	e *engine.Engine
-	l *engine.Listener
-
-	local *admin.Local
-	peers []admin.Node
-	disk  *store.Memory // nil for a node that keeps nothing
-}
-
-// commit has the engine go on with what waits for the disk.
-func (w *world) commit() {
-	w.t.Helper()
-	if w.disk == nil {
-		return
-	}
-	if err := w.disk.CommitAll(); err != nil {
-		w.t.Fatal(err)
-	}
-	w.e.Advance(time.Now())
+	x *Explainer
 }
 
 func newWorld(t testing.TB, rules string, change func(*engine.Zone)) *world {
@@ -53,113 +32,15 @@ func newWorld(t testing.TB, rules string, change func(*engine.Zone)) *world {
 
 func newNode(t testing.TB, id, rules string, change func(*engine.Zone)) *world {
 	t.Helper()
-	z := engine.DefaultZone()
-	if change != nil {
-		change(&z)
-	}
-	w := &world{t: t}
-	o := engine.Options{ID: id, Zones: map[string]engine.Zone{engine.DefaultZoneName: z}}
-	if id != "n" {
-		w.disk = store.NewMemory(false)
-		o.Store = w.disk
-	}
-	e, err := engine.New(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if rules != "" {
-		r, err := acl.Parse("acl.conf", strings.NewReader(rules))
-		if err != nil {
-			t.Fatal(err)
-		}
-		e.AddAuthorizer("internal", -1, r)
-	}
-	table, err := config.NewTable(config.Core())
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg, err := config.Load(table, config.LoadOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	get, name, log := func() *config.Config { return cfg }, id+"@h", slog.New(slog.DiscardHandler)
-	w.local = admin.NewLocal(admin.LocalOptions{Name: name, ID: id, Engine: e, Config: get, Plugins: plugins.NewSet(plugins.Options{Engine: e, Logger: log})})
-	c := admin.NewCluster(w.local, func() []admin.Node { return w.peers }, nil, log)
-	w.m, w.e = New(Options{Node: name, Engine: e, Config: get, Logger: log}, c), e
-	if w.l, err = e.AddListener(engine.ListenerOptions{Name: "test", Protocol: "mqtt:tcp"}); err != nil {
-		t.Fatal(err)
-	}
-	return w
-}
-
-// client is a real client, which notes what it gets.
-type client struct {
-	*inproc.Client
-	w  *world
-	id uint16
-}
-
-func (w *world) connect(id string, change ...func(*packet.Connect)) *client {
-	w.t.Helper()
-	c, err := inproc.Dial(w.l, engine.ConnInfo{}, nil)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	w.t.Cleanup(c.Close)
-	hello := &packet.Connect{ClientID: id, CleanStart: true}
-	for _, f := range change {
-		f(hello)
-	}
-	p := &client{c, w, 0}
-	p.say(hello)
-	w.commit()
-	if a, ok := c.Next().(*packet.Connack); !ok || a.Code != packet.Success {
-		w.t.Fatalf("%s is not let in", id)
-	}
-	return p
-}
-
-func stays(c *packet.Connect) { c.SessionExpiry, c.CleanStart = 1000, false }
-
-func (c *client) say(p ...packet.Packet) {
-	c.w.t.Helper()
-	if err := c.Send(p...); err != nil {
-		c.w.t.Fatal(err)
-	}
-}
-
-func (c *client) subscribe(filter string, qos packet.QoS) *client {
-	c.id++
-	c.say(&packet.Subscribe{PacketID: c.id, Filters: []packet.Subscription{{Filter: filter, QoS: qos}}})
-	c.got("")
-	return c
-}
-
-func (c *client) publish(name, payload string, qos packet.QoS) {
-	p := &packet.Publish{Topic: []byte(name), Payload: []byte(payload), QoS: qos}
-	if qos > 0 {
-		c.id++
-		p.PacketID = c.id
-	}
-	c.say(p)
-	if qos == 2 {
-		_ = c.Send(&packet.Ack{Kind: packet.TypePubrel, PacketID: c.id}) // who may not publish so is cut off
-	}
-}
-
-// got takes all that came and reports whether that payload was among it.
-func (c *client) got(payload string) (is bool) {
-	for p := c.Next(); p != nil; p = c.Next() {
-		if m, ok := p.(*packet.Publish); ok && string(m.Payload) == payload {
-			is = true
-		}
-	}
-	return is
+	n := testnode.New(t, id, rules, change)
+	monitor := diagnosis.New(diagnosis.Options{Node: n.Name, Engine: n.Engine, Config: n.Config, Logger: slog.New(slog.DiscardHandler)}, n.Cluster)
+	log := events.New(events.Options{Node: n.Name, Engine: n.Engine, Config: n.Config}, n.Cluster)
+	return &world{n, t, New(Options{Node: n.Name, Engine: n.Engine, Config: n.Config, Events: log, Row: monitor.Row}, n.Cluster)}
 }
 
 func (w *world) explain(q api.Question) api.Explanation {
 	w.t.Helper()
-	x, err := w.m.Explain(context.Background(), q)
+	x, err := w.x.Explain(context.Background(), q)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -183,8 +64,8 @@ func TestExplainCauses(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		zone    func(*engine.Zone)
-		prepare func(w *world, from *client) (to *client) // nil for one that is away
-		self    bool                                      // the publisher is the receiver
+		prepare func(w *world, from *testnode.Client) (to *testnode.Client) // nil for one that is away
+		self    bool                                                        // the publisher is the receiver
 		topic   string
 		payload string
 		qos     packet.QoS
@@ -192,64 +73,72 @@ func TestExplainCauses(t *testing.T) {
 		says    string
 	}{
 		{name: "rule for the publisher", topic: "secret/a", stage: api.StepStagePublishRules, says: "acl.conf:1: {deny, {client, \"from\"}",
-			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("#", 0) }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client { return w.Connect("to").Subscribe("#", 0) }},
 		{name: "rule for the receiver", topic: "hidden/a", stage: api.StepStageReceiveRules, says: "acl.conf:1: {deny, {client, \"to\"}",
-			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("hidden/a", 0) }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client { return w.Connect("to").Subscribe("hidden/a", 0) }},
 		{name: "topic that a rule hides", topic: "hidden/a", stage: api.StepStageReceiveRules, says: "acl.conf:1: {deny, {client, \"to\"}",
-			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("+/a", 0) }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client { return w.Connect("to").Subscribe("+/a", 0) }},
 		{name: "filter that was refused", topic: "all/a", stage: api.StepStageReceiveRules, says: "subscription to all/#",
-			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("all/#", 0) }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client { return w.Connect("to").Subscribe("all/#", 0) }},
 		{name: "only filter refused", topic: "a", stage: api.StepStageReceiveRules, says: "subscription to all/#",
-			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("all/#", 0) }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client { return w.Connect("to").Subscribe("all/#", 0) }},
 		{name: "unknown client ID", topic: "a", stage: api.StepStageSession, says: "check the client ID",
-			prepare: func(*world, *client) *client { return nil }},
+			prepare: func(*world, *testnode.Client) *testnode.Client { return nil }},
 		{name: "too many levels", topic: "a/b/c", stage: api.StepStageLimits, says: "3 levels", zone: func(z *engine.Zone) { z.MaxTopicLevels = 2 },
-			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("a/#", 0) }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client { return w.Connect("to").Subscribe("a/#", 0) }},
 		{name: "QoS above the limit", topic: "a", qos: 2, stage: api.StepStageLimits, says: "QoS 1", zone: func(z *engine.Zone) { z.MaxQoS = 1 },
-			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("a", 1) }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client { return w.Connect("to").Subscribe("a", 1) }},
 		{name: "no session", topic: "a", stage: api.StepStageSession, says: "has no session",
-			prepare: func(w *world, _ *client) *client { w.connect("to").subscribe("a", 1).Close(); return nil }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client {
+				w.Connect("to").Subscribe("a", 1).Close()
+				return nil
+			}},
 		{name: "nothing subscribed", topic: "a", stage: api.StepStageRoutes, says: "has no subscriptions",
-			prepare: func(w *world, _ *client) *client { return w.connect("to") }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client { return w.Connect("to") }},
 		{name: "another topic", topic: "a/b", stage: api.StepStageRoutes, says: "b/+, c",
-			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("b/+", 0).subscribe("c", 0) }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client {
+				return w.Connect("to").Subscribe("b/+", 0).Subscribe("c", 0)
+			}},
 		{name: "a slash too many", topic: "home/door", stage: api.StepStageRoutes, says: "/home/+ almost matches",
-			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("/home/+", 0) }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client { return w.Connect("to").Subscribe("/home/+", 0) }},
 		{name: "no-local", topic: "a", stage: api.StepStageSession, says: "its own message", self: true, zone: func(z *engine.Zone) { z.IgnoreLoopDeliver = true },
-			prepare: func(_ *world, from *client) *client { return from.subscribe("a", 0) }},
+			prepare: func(_ *world, from *testnode.Client) *testnode.Client { return from.Subscribe("a", 0) }},
 		{name: "QoS 0 while away", topic: "a", stage: api.StepStageSession, says: "QoS 0 messages are not queued", zone: func(z *engine.Zone) { z.StoreQoS0 = false },
-			prepare: func(w *world, _ *client) *client { w.connect("to", stays).subscribe("a", 1).Close(); return nil }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client {
+				w.Connect("to", testnode.Persist).Subscribe("a", 1).Close()
+				return nil
+			}},
 		{name: "too large for the receiver", topic: "a", payload: long, stage: api.StepStageDelivery, says: "Maximum Packet Size",
-			prepare: func(w *world, _ *client) *client {
-				return w.connect("to", func(c *packet.Connect) { c.MaximumPacketSize = 100 }).subscribe("a", 1)
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client {
+				return w.Connect("to", func(c *packet.Connect) { c.MaximumPacketSize = 100 }).Subscribe("a", 1)
 			}},
 		{name: "too large for the zone", topic: "a", payload: long, stage: api.StepStageLimits, says: "larger than 150", zone: func(z *engine.Zone) { z.MaxPacketSize = 150 },
-			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("a", 0) }},
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client { return w.Connect("to").Subscribe("a", 0) }},
 		{name: "queue full of what is more important", topic: "a", qos: 1, stage: api.StepStageQueue, says: "higher priority",
 			zone: func(z *engine.Zone) { z.MaxQueueLen, z.QueuePriorities = 1, map[string]int{"urgent": 9} },
-			prepare: func(w *world, from *client) *client {
-				w.connect("to", stays).subscribe("#", 1).Close()
-				from.publish("urgent", "u", 1)
+			prepare: func(w *world, from *testnode.Client) *testnode.Client {
+				w.Connect("to", testnode.Persist).Subscribe("#", 1).Close()
+				from.Publish("urgent", "u", 1)
 				return nil
 			}},
 		{name: "another member of the group", topic: "a", qos: 1, stage: api.StepStageShare, says: "other members are connected",
-			prepare: func(w *world, _ *client) *client {
-				w.connect("to", stays).subscribe("$share/g/a", 1).Close()
-				w.connect("other").subscribe("$share/g/a", 1)
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client {
+				w.Connect("to", testnode.Persist).Subscribe("$share/g/a", 1).Close()
+				w.Connect("other").Subscribe("$share/g/a", 1)
 				return nil
 			}},
 		{name: "a plugin", topic: "plug/a", stage: api.StepStageRewrite, says: "not today",
-			prepare: func(w *world, _ *client) *client {
+			prepare: func(w *world, _ *testnode.Client) *testnode.Client {
 				refuse := func(m *engine.Message) (bool, packet.ReasonCode) { return false, packet.NotAuthorized }
-				w.e.AddHooks("guard", engine.Hooks{Publish: refuse, Foresee: func(*engine.Message) (bool, packet.ReasonCode, string) {
+				w.Engine.AddHooks("guard", engine.Hooks{Publish: refuse, Foresee: func(*engine.Message) (bool, packet.ReasonCode, string) {
 					return false, packet.NotAuthorized, "not today"
 				}})
-				return w.connect("to").subscribe("#", 0)
+				return w.Connect("to").Subscribe("#", 0)
 			}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t, rules, c.zone)
-			from := w.connect("from")
+			from := w.Connect("from")
 			to := c.prepare(w, from)
 			receiver, payload, qos, size := "to", c.payload+"!", int(c.qos), len(c.payload)+1
 			if c.self {
@@ -262,15 +151,15 @@ func TestExplainCauses(t *testing.T) {
 			if x.Arrives != "no" || s.Stage != c.stage || !strings.Contains(reply, c.says) {
 				t.Errorf("ends %q at %q: %s; want %q with %q", x.Arrives, s.Stage, reply, c.stage, c.says)
 			}
-			before, _ := w.e.Session("to")
-			from.publish(c.topic, payload, c.qos)
+			before, _ := w.Engine.Session("to")
+			from.Publish(c.topic, payload, c.qos)
 			if to == nil {
-				if s, _ := w.e.Session("to"); s.QueueLen != before.QueueLen {
+				if s, _ := w.Engine.Session("to"); s.QueueLen != before.QueueLen {
 					t.Error("the message waits for the client")
 				}
-				to = w.connect("to", stays)
+				to = w.Connect("to", testnode.Persist)
 			}
-			if to.got(payload) {
+			if to.Got(payload) {
 				t.Error("the message arrives")
 			}
 		})
@@ -290,11 +179,11 @@ func TestExplainAgrees(t *testing.T) {
 			fmt.Fprintf(&rules, "{%s, {client, %q}, %s, [%q]}.\n", pick([]string{"allow", "deny"}), fmt.Sprint("c", r.IntN(3)), pick([]string{"publish", "subscribe", "pubsub"}), pick(filters))
 		}
 		w := newWorld(t, rules.String()+"{allow, all}.", func(z *engine.Zone) { z.StoreQoS0 = r.IntN(2) == 0 })
-		var clients []*client
+		var clients []*testnode.Client
 		for i := range 3 {
-			c := w.connect(fmt.Sprint("c", i), stays)
+			c := w.Connect(fmt.Sprint("c", i), testnode.Persist)
 			for range r.IntN(3) {
-				c.subscribe(pick(filters), packet.QoS(r.IntN(3)))
+				c.Subscribe(pick(filters), packet.QoS(r.IntN(3)))
 			}
 			clients = append(clients, c)
 		}
@@ -311,14 +200,14 @@ func TestExplainAgrees(t *testing.T) {
 			size := len(payload)
 			q := api.Question{Topic: pick(topics), Publisher: &publisher, Receiver: &receiver, Qos: &qos, Size: &size}
 			x := w.explain(q)
-			before, _ := w.e.Session(receiver)
-			clients[from].publish(q.Topic, payload, packet.QoS(qos))
+			before, _ := w.Engine.Session(receiver)
+			clients[from].Publish(q.Topic, payload, packet.QoS(qos))
 			var got bool
 			if to == away {
-				after, _ := w.e.Session(receiver)
+				after, _ := w.Engine.Session(receiver)
 				got = after.QueueLen > before.QueueLen
 			} else {
-				got = clients[to].got(payload)
+				got = clients[to].Got(payload)
 			}
 			if want := map[bool]string{true: "yes", false: "no"}[got]; string(x.Arrives) != want && !(got && to == away && x.Arrives == "later") {
 				t.Fatalf("seed %d: %s from %s to %s, QoS %d: said %q, happens %q\n%s%+v", seed, q.Topic, publisher, receiver, qos, x.Arrives, want, rules.String(), end(x))
@@ -336,9 +225,9 @@ func TestExplainAgrees(t *testing.T) {
 // TestExplainChangesNothing: nobody gets anything, and no counter moves.
 func TestExplainChangesNothing(t *testing.T) {
 	w := newWorld(t, "", nil)
-	to := w.connect("to", func(c *packet.Connect) { c.TopicAliasMaximum = 5 }).subscribe("a", 1)
-	w.connect("from")
-	before := w.e.Metrics()
+	to := w.Connect("to", func(c *packet.Connect) { c.TopicAliasMaximum = 5 }).Subscribe("a", 1)
+	w.Connect("from")
+	before := w.Engine.Metrics()
 	from, receiver, retain := "from", "to", true
 	for _, q := range []api.Question{{Topic: "a", Publisher: &from, Retain: &retain}, {Topic: "a", Receiver: &receiver}, {Topic: "a", Publisher: &from, Receiver: &receiver}} {
 		if x := w.explain(q); x.Arrives != "yes" || x.Receivers != 1 {
@@ -347,25 +236,9 @@ func TestExplainChangesNothing(t *testing.T) {
 	}
 	stranger := "stranger"
 	w.explain(api.Question{Topic: "a", Publisher: &stranger})
-	if after := w.e.Metrics(); after != before || to.Next() != nil {
+	if after := w.Engine.Metrics(); after != before || to.Next() != nil {
 		t.Errorf("counters are %v, were %v", after, before)
 	}
-}
-
-// far is another node, which is asked as over the network.
-type far struct{ admin.Node }
-
-func (f far) Ask(ctx context.Context, question string, args any) (any, error) {
-	raw, err := json.Marshal(args)
-	if err != nil {
-		return nil, err
-	}
-	reply, err := f.Node.Ask(ctx, question, json.RawMessage(raw))
-	if err != nil {
-		return nil, err
-	}
-	raw, err = json.Marshal(reply)
-	return json.RawMessage(raw), err
 }
 
 // linkEnd is one end of a link: what the engine writes waits until the test carries it.
@@ -388,13 +261,13 @@ func (l *linkEnd) Close()  {}
 // TestExplainOverNodes has publisher and receiver on two nodes, while these are strangers, linked, and apart.
 func TestExplainOverNodes(t *testing.T) {
 	nodes := [2]*world{newNode(t, "n0", "", nil), newNode(t, "n1", "", nil)}
-	nodes[0].peers, nodes[1].peers = []admin.Node{far{nodes[1].local}}, []admin.Node{far{nodes[0].local}}
+	nodes[0].Peers, nodes[1].Peers = []admin.Node{testnode.Remote{Node: nodes[1].Local}}, []admin.Node{testnode.Remote{Node: nodes[0].Local}}
 	var ends [2]*linkEnd
 	settle := func() {
 		t.Helper()
 		for range 200 {
 			for i, w := range nodes {
-				w.commit()
+				w.Commit()
 				if other := ends[1-i]; other != nil && len(ends[i].out) > 0 {
 					nonZero := ends[i].out
 					ends[i].out = nil
@@ -404,11 +277,11 @@ func TestExplainOverNodes(t *testing.T) {
 			}
 		}
 	}
-	from := nodes[0].connect("from")
-	to := nodes[1].connect("to", stays)
-	to.say(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "a", QoS: 1}}})
+	from := nodes[0].Connect("from")
+	to := nodes[1].Connect("to", testnode.Persist)
+	to.MustSend(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "a", QoS: 1}}})
 	settle()
-	to.got("")
+	to.Got("")
 	ask := func(qos int, want, says string) {
 		t.Helper()
 		publisher, receiver := "from", "to"
@@ -427,9 +300,9 @@ func TestExplainOverNodes(t *testing.T) {
 
 	for i, w := range nodes {
 		o := engine.LinkOptions{Peer: fmt.Sprint("n", 1-i), Epoch: "1"}
-		ends[i] = &linkEnd{b: w.e.NewBatch()}
+		ends[i] = &linkEnd{b: w.Engine.NewBatch()}
 		var err error
-		if ends[i].c, err = w.e.OpenLink(o, engine.ConnInfo{}, ends[i]); err != nil {
+		if ends[i].c, err = w.Engine.OpenLink(o, engine.ConnInfo{}, ends[i]); err != nil {
 			t.Fatal(err)
 		}
 		ends[i].c.Feed(ends[i].b, o.Hello())
@@ -437,9 +310,9 @@ func TestExplainOverNodes(t *testing.T) {
 	}
 	settle()
 	ask(0, "yes", "forwarded to node n1@h")
-	from.publish("a", "over", 0)
+	from.Publish("a", "over", 0)
 	settle()
-	if !to.got("over") {
+	if !to.Got("over") {
 		t.Error("the message does not arrive")
 	}
 
@@ -452,19 +325,6 @@ func TestExplainOverNodes(t *testing.T) {
 	ask(1, "later", "queued until the link to node n1@h")
 }
 
-func TestJoinMarks(t *testing.T) {
-	at := time.Unix(1000, 0)
-	a, b := "a", "b"
-	got := joinMarks([]api.Mark{
-		{At: at, Node: &a, Kind: "started", Text: "s"}, {At: at.Add(time.Minute), Node: &a, Kind: "setting", Text: "x"},
-		{At: at, Node: &b, Kind: "started", Text: "s"}, {At: at.Add(70 * time.Second), Node: &b, Kind: "setting", Text: "x"},
-		{At: at.Add(3 * time.Minute), Node: &b, Kind: "setting", Text: "x"},
-	})
-	if len(got) != 4 || got[2].Node != nil || got[3].Node != &b {
-		t.Errorf("got %+v", got)
-	}
-}
-
 // lostNode is a node that does not answer.
 type lostNode struct{ admin.Node }
 
@@ -474,13 +334,26 @@ func (n lostNode) Ask(context.Context, string, any) (any, error) {
 
 func TestExplainWithLostNode(t *testing.T) {
 	here, there := newNode(t, "n0", "", nil), newNode(t, "n1", "", nil)
-	here.peers = []admin.Node{lostNode{there.local}}
-	here.connect("near")
-	there.connect("far", stays)
+	here.Peers = []admin.Node{lostNode{there.Local}}
+	here.Connect("near")
+	there.Connect("far", testnode.Persist)
 	for _, q := range []api.Question{{Receiver: new("far")}, {Publisher: new("far")}, {Publisher: new("near")}} {
 		q.Topic = "a"
 		if x := here.explain(q); x.Arrives != "unsure" || !strings.Contains(x.Steps[len(x.Steps)-1].Message, "does not answer: n1@h") {
 			t.Errorf("got %+v", x)
+		}
+	}
+}
+
+func TestExplainNamesAFairShare(t *testing.T) {
+	w := newWorld(t, "", nil)
+	w.QueueFor("hog", 100, 10_000)
+	w.QueueFor("modest", 1, 10)
+	w.Engine.SetMemoryPressure(engine.MemoryHigh)
+	for id, want := range map[string]bool{"hog": true, "modest": false} {
+		steps := w.explain(api.Question{Topic: id, Receiver: &id, Qos: new(1)}).Steps
+		if last := steps[len(steps)-1]; strings.Contains(conv.Deref(last.Advice), "largest space holders") != want {
+			t.Errorf("%s: the last step is %+v", id, last)
 		}
 	}
 }

@@ -1,4 +1,8 @@
-package diagnosis
+// Package checklist checks whether a cluster is ready for production. It has one table of items. Each node returns its
+// findings for the items that it knows, and the node that received the request merges them.
+//
+// The security items try logins and topics with imaginary clients. No check changes anything.
+package checklist
 
 import (
 	"context"
@@ -6,13 +10,18 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
 )
 
@@ -36,11 +45,38 @@ func failedIf(applies bool, fix, format string, args ...any) []finding {
 	return failed(fix, format, args...)
 }
 
-// ChecklistSources are the facts about a node that only the checklist needs.
-type ChecklistSources struct {
-	Listeners    func() []ClientListener
-	Certificates func() []api.ServerCertificate
-	Overrides    func() []config.Override
+// Monitor is what the checklist needs of the node's monitoring. *diagnosis.Monitor implements it.
+type Monitor interface {
+	// Troubles returns the alerts of all nodes.
+	Troubles(ctx context.Context) (api.Troubles, error)
+	// AlertOf returns the alert of one of this node's alarms.
+	AlertOf(a engine.Alarm) api.Trouble
+	// Replication returns this node's view of replication, or nil if the node is not in a cluster.
+	Replication() *nodeapi.Replication
+	// LargestPeerStoreLimit returns the largest store.max_bytes of the other nodes that answer.
+	LargestPeerStoreLimit(ctx context.Context) int64
+}
+
+// Options are the facts about a node that the checks need. All functions and pointers are required.
+type Options struct {
+	Engine  *engine.Engine
+	Config  func() *config.Config
+	Monitor Monitor
+	Status  func() gate.Status
+	// IsTiebreaker says that the node never serves clients.
+	IsTiebreaker bool
+
+	Dir         string // data directory
+	MemoryLimit int64  // in bytes, or 0 if it is unknown
+	Descriptors uint64 // the limit on open files, or 0 if it is unknown
+	// CopiesBytes returns the disk space of the copies that the node stores for other nodes.
+	CopiesBytes func() int64
+
+	// DefaultPassword reports whether an admin user still has the default password.
+	DefaultPassword func() bool
+	Listeners       func() []Listener
+	Certificates    func() []api.ServerCertificate
+	Overrides       func() []config.Override
 	// Risks returns the insecure settings in effect, about which the node has also logged warnings.
 	Risks func() []risk.Risk
 	// TrustedNetworks returns the networks to which the access rules may allow arbitrary topics.
@@ -51,14 +87,31 @@ type ChecklistSources struct {
 	RackRisk func() string
 	// AccessDifferences compares the nodes now, and calls report for each way in which they treat a client differently.
 	AccessDifferences func(ctx context.Context, c *admin.Cluster, report func(difference, advice string)) error
-	Descriptors       uint64 // the limit on open files, or 0 if it is unknown
 }
+
+// Checker runs the checks of one node, and queries the others. It is safe for concurrent use.
+type Checker struct {
+	o       Options
+	cluster *admin.Cluster
+
+	knownPasswords atomic.Value // a map[raftstore.Hash]bool with the results of checkKnownAdminPasswords
+}
+
+// New returns a Checker and registers its query.
+func New(o Options, c *admin.Cluster) *Checker {
+	k := &Checker{o: o, cluster: c}
+	askChecklist.Answer(c.Queries, k.checkNode)
+	return k
+}
+
+// now returns the cluster's time.
+func (k *Checker) now() time.Time { return k.o.Engine.ClusterTime(time.Now()) }
 
 // A checklistItem is one requirement for production. It passes if it has no findings.
 type checklistItem struct {
 	id, group, title string
-	onNode           func(*Monitor, context.Context) []finding // runs on every node
-	once             func(*Monitor, context.Context) []finding // runs on the node that has received the request
+	onNode           func(*Checker, context.Context) []finding // runs on every node
+	once             func(*Checker, context.Context) []finding // runs on the node that has received the request
 	needsCopies      bool                                      // it is skipped if sessions are not replicated
 	// revision is appended to the ID in the query once a release has made the check stricter. The item is then unknown in a mixed cluster.
 	// Release 0.12.0 asks for the present revisions, so none may be removed.
@@ -70,66 +123,66 @@ type checklistItem struct {
 
 func (item checklistItem) queryID() string { return item.id + item.revision }
 
-// checklistItems returns the checklist. Pipelines name its IDs and groups, so they must not change.
-func checklistItems() []checklistItem {
+// listItems returns the checklist. Pipelines name its IDs and groups, so they must not change.
+func listItems() []checklistItem {
 	type alarms = []*alarm.Definition
 	return []checklistItem{
-		{id: "admin_password", group: "security", title: "The default admin password is changed", onNode: (*Monitor).checkAdminPassword},
-		{id: "anonymous", revision: ".3", group: "security", title: "Clients must authenticate", onNode: (*Monitor).checkAnonymous},
-		{id: "known_credentials", revision: ".2", group: "security", title: "No well-known credential is valid", onNode: (*Monitor).checkKnownCredentials,
-			once:   (*Monitor).checkKnownAccounts,
+		{id: "admin_password", group: "security", title: "The default admin password is changed", onNode: (*Checker).checkAdminPassword},
+		{id: "anonymous", revision: ".3", group: "security", title: "Clients must authenticate", onNode: (*Checker).checkAnonymous},
+		{id: "known_credentials", revision: ".2", group: "security", title: "No well-known credential is valid", onNode: (*Checker).checkKnownCredentials,
+			once:   (*Checker).checkKnownAccounts,
 			alarms: alarms{alarm.PublicSecret}, alarmFix: "Set the key to the output of openssl rand -hex 32. For the key of a plugin, run: lacewing ctl config set KEY"},
-		{id: "topics", revision: ".3", group: "security", title: "Access rules deny arbitrary topics", onNode: withAnonymousSessions((*Monitor).checkTopics)},
+		{id: "topics", revision: ".3", group: "security", title: "Access rules deny arbitrary topics", onNode: withAnonymousSessions((*Checker).checkTopics)},
 		{id: "client_ids", revision: ".3", group: "security", title: "A client cannot take another client's name",
-			onNode: withAnonymousSessions((*Monitor).checkClientIDs)},
-		{id: "certificates", revision: ".3", group: "security", title: "Certificates are valid and verified", onNode: (*Monitor).checkCertificates},
-		{id: "tls", revision: ".2", group: "security", title: "Devices connect with TLS", onNode: (*Monitor).checkTLS},
+			onNode: withAnonymousSessions((*Checker).checkClientIDs)},
+		{id: "certificates", revision: ".3", group: "security", title: "Certificates are valid and verified", onNode: (*Checker).checkCertificates},
+		{id: "tls", revision: ".2", group: "security", title: "Devices connect with TLS", onNode: (*Checker).checkTLS},
 		{id: "cookie", revision: ".2", group: "security", title: "The cluster's cookie is hard to guess",
 			alarms: alarms{alarm.CookieIsPath}, alarmFix: "Give all nodes a new cookie from: openssl rand -hex 16"},
 
-		{id: "durability", group: "resources", title: "Messages are synced to disk before they are acknowledged", onNode: (*Monitor).checkDurability},
-		{id: "disk", group: "resources", title: "The data directory is on a disk with room for the store", onNode: (*Monitor).checkDisk},
-		{id: "memory", group: "resources", title: "Memory use is below 60% of the limit", onNode: (*Monitor).checkMemory,
+		{id: "durability", group: "resources", title: "Messages are synced to disk before they are acknowledged", onNode: (*Checker).checkDurability},
+		{id: "disk", group: "resources", title: "The data directory is on a disk with room for the store", onNode: (*Checker).checkDisk},
+		{id: "memory", group: "resources", title: "Memory use is below 60% of the limit", onNode: (*Checker).checkMemory,
 			alarms: alarms{alarm.MemoryLimit}, alarmFix: "Add memory, or find its largest users with: lacewing ctl top --by memory"},
-		{id: "file_descriptors", group: "resources", title: "The file descriptor limit leaves room for connections", onNode: (*Monitor).checkDescriptors,
+		{id: "file_descriptors", group: "resources", title: "The file descriptor limit leaves room for connections", onNode: (*Checker).checkDescriptors,
 			alarms: alarms{alarm.TooManyProcesses}, alarmFix: raiseDescriptors},
 		{id: "clock", group: "resources", title: "The clocks are set and agree",
 			alarms: alarms{alarm.ClockOffset, alarm.ClockUnset}, alarmFix: "Synchronize the clock, for example with: timedatectl set-ntp true"},
 
-		{id: "cluster_size", group: "cluster", title: "The cluster has at least three nodes", once: (*Monitor).checkClusterSize,
+		{id: "cluster_size", group: "cluster", title: "The cluster has at least three nodes", once: (*Checker).checkClusterSize,
 			alarms: alarms{alarm.ClusterTwoNodes}},
-		{id: "same_access", group: "cluster", title: "All nodes have the same authentication and access rules", once: (*Monitor).checkSameAccess,
+		{id: "same_access", group: "cluster", title: "All nodes have the same authentication and access rules", once: (*Checker).checkSameAccess,
 			alarms: alarms{alarm.AccessRulesDiffer, alarm.AuthPluginsDiffer, alarm.AuthSettingsDiffer, alarm.CRLsDiffer}},
-		{id: "replication", group: "cluster", title: "Sessions are replicated", onNode: (*Monitor).checkReplication,
+		{id: "replication", group: "cluster", title: "Sessions are replicated", onNode: (*Checker).checkReplication,
 			alarms: alarms{alarm.UnderReplicated}, alarmFix: "Find the missing copies with: lacewing ctl cluster status"},
-		{id: "racks", group: "cluster", title: "The copies of sessions are in different racks", onNode: (*Monitor).checkRack,
+		{id: "racks", group: "cluster", title: "The copies of sessions are in different racks", onNode: (*Checker).checkRack,
 			needsCopies: true, alarms: alarms{alarm.ReplicationRacks}},
-		{id: "failover", group: "cluster", title: "The other nodes have room for the loss of any node", onNode: (*Monitor).checkFailover,
+		{id: "failover", group: "cluster", title: "The other nodes have room for the loss of any node", onNode: (*Checker).checkFailover,
 			needsCopies: true, alarms: alarms{alarm.FailoverShortage}},
 
-		{id: "serving", group: "operations", title: "Every server serves clients", onNode: (*Monitor).checkServing,
+		{id: "serving", group: "operations", title: "Every server serves clients", onNode: (*Checker).checkServing,
 			alarms: alarms{alarm.NotServing, alarm.NoServingNode}},
-		{id: "log_level", group: "operations", title: "Warnings are logged", onNode: (*Monitor).checkLogLevel},
-		{id: "overrides", group: "operations", title: "No runtime change or upgrade overrides the configuration", onNode: (*Monitor).checkOverrides},
-		{id: "alerts", group: "operations", title: "There are no other alerts", once: (*Monitor).checkAlerts},
+		{id: "log_level", group: "operations", title: "Warnings are logged", onNode: (*Checker).checkLogLevel},
+		{id: "overrides", group: "operations", title: "No runtime change or upgrade overrides the configuration", onNode: (*Checker).checkOverrides},
+		{id: "alerts", group: "operations", title: "There are no other alerts", once: (*Checker).checkAlerts},
 	}
 }
 
-// Checklist checks whether the cluster is ready for production. skip names items or groups. Errors: BadParam.
-func (m *Monitor) Checklist(ctx context.Context, skip []string) (api.Checklist, error) {
+// Check finds out whether the cluster is ready for production. skip names items or groups. Errors: BadParam.
+func (k *Checker) Check(ctx context.Context, skip []string) (api.Checklist, error) {
 	ids, err := selectItems(skip)
 	if err != nil {
 		return api.Checklist{}, err
 	}
-	nodes := m.cluster.Nodes()
+	nodes := k.cluster.Nodes()
 	reports, _ := admin.OnEach(ctx, nodes, askChecklist.With(ids)) // the report of a node that fails lacks every item
 	out := api.Checklist{Ready: true}
-	for _, item := range checklistItems() {
+	for _, item := range listItems() {
 		row := api.ChecklistItem{Id: item.id, Group: item.group, Title: item.title, Status: api.ChecklistSkipped, Findings: []finding{}}
-		applies := !item.needsCopies || m.copies() > 1
+		applies := !item.needsCopies || k.copies() > 1
 		if applies && slices.Contains(ids, item.queryID()) {
 			row.Status = api.ChecklistPassed
-			m.checkOnce(ctx, item, &row)
+			k.checkOnce(ctx, item, &row)
 			for i, n := range nodes {
 				found, answered := reports[i][item.queryID()]
 				if !answered {
@@ -150,7 +203,7 @@ func selectItems(skip []string) (ids []string, err error) {
 		return strings.ReplaceAll(strings.ToLower(strings.TrimSpace(name)), "-", "_")
 	})
 	var known, groups []string
-	for _, item := range checklistItems() {
+	for _, item := range listItems() {
 		known, groups = append(known, item.id), append(groups, item.group)
 		if !slices.Contains(skip, item.id) && !slices.Contains(skip, item.group) {
 			ids = append(ids, item.queryID())
@@ -171,12 +224,12 @@ func noAnswer() []finding {
 }
 
 // checkOnce adds the findings about the whole cluster to row.
-func (m *Monitor) checkOnce(ctx context.Context, item checklistItem, row *api.ChecklistItem) {
+func (k *Checker) checkOnce(ctx context.Context, item checklistItem, row *api.ChecklistItem) {
 	if item.once == nil {
 		return
 	}
 	ctx, absent := admin.WithAbsent(ctx)
-	addFindings(row, item.once(m, ctx))
+	addFindings(row, item.once(k, ctx))
 	for _, node := range absent.Names() {
 		addFindings(row, noAnswer(), node)
 	}
@@ -199,20 +252,20 @@ func addFindings(row *api.ChecklistItem, found []finding, nodes ...string) {
 	}
 }
 
-// ownChecklist handles askChecklist on this node.
-func (m *Monitor) ownChecklist(ctx context.Context, ids []string) (map[string][]finding, error) {
+// checkNode handles askChecklist on this node.
+func (k *Checker) checkNode(ctx context.Context, ids []string) (map[string][]finding, error) {
 	ctx, cancel := context.WithTimeout(ctx, admin.ChangeTimeout*3/4) // a slow database must not cost the whole answer
 	defer cancel()
 	report := map[string][]finding{}
-	raised := m.o.Engine.Alarms().List()
-	risks := m.o.Checklist.Risks()
-	for _, item := range checklistItems() {
+	raised := k.o.Engine.Alarms().List()
+	risks := k.o.Risks()
+	for _, item := range listItems() {
 		if !slices.Contains(ids, item.queryID()) {
 			continue
 		}
 		var found []finding
 		if item.onNode != nil {
-			found = item.onNode(m, ctx)
+			found = item.onNode(k, ctx)
 		}
 		for _, r := range risks {
 			if r.Kind.Item == item.id && r.Kind.Fix != "" {
@@ -221,7 +274,7 @@ func (m *Monitor) ownChecklist(ctx context.Context, ids []string) (map[string][]
 		}
 		for _, a := range raised {
 			if d, _ := alarm.Lookup(a.ID); item.alarmFix != "" && slices.Contains(item.alarms, d) {
-				found = append(found, failed(item.alarmFix, "%s", m.alertOf(a).Message)...)
+				found = append(found, failed(item.alarmFix, "%s", k.o.Monitor.AlertOf(a).Message)...)
 			}
 		}
 		report[item.queryID()] = found

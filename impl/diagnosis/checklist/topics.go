@@ -1,4 +1,4 @@
-package diagnosis
+package checklist
 
 import (
 	"context"
@@ -18,30 +18,30 @@ const (
 	sampleSize        = 20 // connected clients of a node, or stored users
 )
 
-func (m *Monitor) checkTopics(ctx context.Context) []finding {
+func (k *Checker) checkTopics(ctx context.Context) []finding {
 	probed := map[string][]finding{}
-	found := m.probeUsers(ctx, func(l ClientListener, r engine.ProbeResult) []finding {
+	found := k.probeUsers(ctx, func(l Listener, r engine.ProbeResult) []finding {
 		c := &r.Client
 		if names := findMountedNames(c); names&engine.NameClientID != 0 || (names != 0 && !l.isSN()) {
 			return nil // each client has its own topics, and checkClientIDs finds out whether it can choose them
 		}
-		if found := m.probeArbitraryTopics(ctx, c); found != nil {
+		if found := k.probeArbitraryTopics(ctx, c); found != nil {
 			return found
 		}
-		if found := append(probeSuperusers(ctx, l, c), m.probeNetworks(ctx, l, *c)...); found != nil {
+		if found := append(probeSuperusers(ctx, l, c), k.probeNetworks(ctx, l, *c)...); found != nil {
 			return found
 		}
 		// Listeners that treat users alike share the result, because each probe may cost a request to an external server.
 		key := fmt.Sprint(c.Zone, c.Tenant, c.Mountpoint, c.Peer.Addr(), l.RequiresCert, l.Info().PeerCertLogin)
 		if _, isProbed := probed[key]; !isProbed {
-			probed[key] = m.probeNeighbors(ctx, l, *c)
+			probed[key] = k.probeNeighbors(ctx, l, *c)
 		}
 		return slices.Clone(probed[key])
 	})
 	if found != nil {
 		return found
 	}
-	return m.probeConnectedClients(ctx)
+	return k.probeConnectedClients(ctx)
 }
 
 // findMountedNames returns the names that the client's mountpoint contains.
@@ -53,7 +53,7 @@ func findMountedNames(c *engine.ClientInfo) engine.Names {
 }
 
 // probeSuperusers asks the authenticators whether the arbitrary user c would be a superuser.
-func probeSuperusers(ctx context.Context, l ClientListener, c *engine.ClientInfo) (found []finding) {
+func probeSuperusers(ctx context.Context, l Listener, c *engine.ClientInfo) (found []finding) {
 	r := &engine.ConnectRequest{
 		ClientID: c.ClientID, Username: c.Username, HasUsername: true, Password: []byte(arbitraryName()), Peer: c.Peer, Local: c.Local,
 		ProtoVer: c.ProtoVer, ProtoName: c.ProtoName, PeerCert: c.PeerCert, Listener: c.Listener, Protocol: c.Protocol, Zone: c.Zone,
@@ -73,8 +73,8 @@ func probeSuperusers(ctx context.Context, l ClientListener, c *engine.ClientInfo
 }
 
 // probeNetworks tries the arbitrary user c at the addresses that the rules name, and at the address of a local proxy.
-func (m *Monitor) probeNetworks(ctx context.Context, l ClientListener, c engine.ClientInfo) []finding {
-	networks := append(m.o.Checklist.TrustedNetworks(), netip.MustParsePrefix("127.0.0.1/32"))
+func (k *Checker) probeNetworks(ctx context.Context, l Listener, c engine.ClientInfo) []finding {
+	networks := append(k.o.TrustedNetworks(), netip.MustParsePrefix("127.0.0.1/32"))
 	tried := map[netip.Addr]bool{c.Peer.Addr(): true}
 	for _, network := range networks {
 		address := network.Addr()
@@ -86,7 +86,7 @@ func (m *Monitor) probeNetworks(ctx context.Context, l ClientListener, c engine.
 		}
 		tried[address] = true
 		c.Peer = netip.AddrPortFrom(address, remotePeer.Port())
-		if found := m.probeArbitraryTopics(ctx, &c); found != nil {
+		if found := k.probeArbitraryTopics(ctx, &c); found != nil {
 			found[0].Message += " from " + network.String()
 			return found
 		}
@@ -95,44 +95,44 @@ func (m *Monitor) probeNetworks(ctx context.Context, l ClientListener, c engine.
 }
 
 // pickClients returns connected clients from all over the range of client IDs, without the node's own.
-func (m *Monitor) pickClients() (sample []engine.ClientInfo) {
-	listeners := m.o.Checklist.Listeners()
-	_, total := m.o.Engine.Clients(0, 1)
+func (k *Checker) pickClients() (sample []engine.ClientInfo) {
+	listeners := k.o.Listeners()
+	_, total := k.o.Engine.Clients(0, 1)
 	size := min(total, sampleSize)
 	for i := range size {
-		rows, _ := m.o.Engine.Clients(i*total/size, 1)
-		if len(rows) > 0 && slices.ContainsFunc(listeners, func(l ClientListener) bool { return l.hasClient(rows[0]) }) {
+		rows, _ := k.o.Engine.Clients(i*total/size, 1)
+		if len(rows) > 0 && slices.ContainsFunc(listeners, func(l Listener) bool { return l.hasClient(rows[0]) }) {
 			sample = append(sample, rows[0])
 		}
 	}
 	return sample
 }
 
-func (l ClientListener) hasClient(c engine.ClientInfo) bool {
+func (l Listener) hasClient(c engine.ClientInfo) bool {
 	info := l.Info()
 	return c.Protocol == info.Protocol && c.Listener == info.Name
 }
 
-func (m *Monitor) probeArbitraryTopics(ctx context.Context, c *engine.ClientInfo) []finding {
+func (k *Checker) probeArbitraryTopics(ctx context.Context, c *engine.ClientInfo) []finding {
 	name := arbitraryName()
 	topics := []string{name, name + "/a", name + "/a/b", name + "/a/b/c"}
-	if found := m.probeTopics(ctx, c, engine.ActionPublish, "publish to", topics); found != nil {
+	if found := k.probeTopics(ctx, c, engine.ActionPublish, "publish to", topics); found != nil {
 		return found
 	}
-	return m.probeTopics(ctx, c, engine.ActionSubscribe, "subscribe to", append(topics, "#", "+/#"))
+	return k.probeTopics(ctx, c, engine.ActionSubscribe, "subscribe to", append(topics, "#", "+/#"))
 }
 
 // probeTopics returns a finding unless the access rules deny the client all the topics.
-func (m *Monitor) probeTopics(ctx context.Context, c *engine.ClientInfo, action engine.Action, verb string, topics []string) []finding {
+func (k *Checker) probeTopics(ctx context.Context, c *engine.ClientInfo, action engine.Action, verb string, topics []string) []finding {
 	for _, name := range topics {
-		allowed, steps := m.o.Engine.ExplainAccess(ctx, c, action, c.Mountpoint+name)
+		allowed, steps := k.o.Engine.ExplainAccess(ctx, c, action, c.Mountpoint+name)
 		if len(steps) == 0 {
 			return failed(zoneFix(c.Zone, "enable_acl", "on"), "Access rules are not checked")
 		}
 		switch last := steps[len(steps)-1]; {
 		case allowed && last.Name == "":
 			fix := "When rules allow all topics that your devices need, run: lacewing ctl config set mqtt.acl_nomatch deny"
-			if m.o.Config().IsAuto("mqtt.acl_nomatch") {
+			if k.o.Config().IsAuto("mqtt.acl_nomatch") {
 				fix = "Write rules that allow each user's own topics, and run this, first with --dry-run: lacewing ctl acl import FILE"
 			}
 			return failed(fix, "Any user may %s the topics that no rule matches", verb)

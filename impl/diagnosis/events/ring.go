@@ -1,4 +1,4 @@
-package diagnosis
+package events
 
 import (
 	"encoding/binary"
@@ -13,7 +13,7 @@ import (
 
 // event is something that happened to a client, once or repeatedly.
 type event struct {
-	at, first int64 // last and first occurrence, in steadyClock nanoseconds
+	at, first int64 // last and first occurrence, in nanoseconds of a clock.Steady
 	count     int64
 	kind      api.EventKind
 	by        api.EventBy // who ended the connection, or ""

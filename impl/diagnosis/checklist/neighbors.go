@@ -1,4 +1,4 @@
-package diagnosis
+package checklist
 
 import (
 	"cmp"
@@ -24,8 +24,8 @@ const (
 const narrowRules = "If these users are devices, narrow their rules or remove their superuser flags, and reconnect them. Otherwise, skip this item."
 
 // probeNeighbors tries the arbitrary user c and a sample of the stored users on the topics of other users.
-func (m *Monitor) probeNeighbors(ctx context.Context, l ClientListener, c engine.ClientInfo) []finding {
-	networks := slices.DeleteFunc(acl.AllowedNetworks(m.o.Checklist.Rules().Next), netip.Prefix.IsSingleIP) // one host is an application
+func (k *Checker) probeNeighbors(ctx context.Context, l Listener, c engine.ClientInfo) []finding {
+	networks := slices.DeleteFunc(acl.AllowedNetworks(k.o.Rules().Next), netip.Prefix.IsSingleIP) // one host is an application
 	slices.SortFunc(networks, netip.Prefix.Compare)
 	networks = slices.Compact(networks)
 	other := withNames(c, arbitraryName())
@@ -35,7 +35,7 @@ func (m *Monitor) probeNeighbors(ctx context.Context, l ClientListener, c engine
 			c.Peer, where = netip.AddrPortFrom(network.Addr(), remotePeer.Port()), " from "+network.String()
 			other.Peer = c.Peer
 		}
-		if r := m.findReach(ctx, &c, &other); r.failed != "" {
+		if r := k.findReach(ctx, &c, &other); r.failed != "" {
 			return unanswered(r.failed)
 		} else if r.by != "" {
 			return undecided("Narrow that rule to each user's own topics. If users are meant to reach each other, skip this item.",
@@ -51,7 +51,7 @@ func (m *Monitor) probeNeighbors(ctx context.Context, l ClientListener, c engine
 		if !slices.ContainsFunc(proofs, func(p engine.NamedProof) bool { return p.Name != table }) {
 			least = 2
 		}
-		if found := m.probeEachOther(ctx, m.pickStoredUsers(ctx, l, table, c.Tenant), least, "the users of "+table); found != nil {
+		if found := k.probeEachOther(ctx, k.pickStoredUsers(ctx, l, table, c.Tenant), least, "the users of "+table); found != nil {
 			found[0].Message += ","
 			return found
 		}
@@ -70,8 +70,8 @@ func withNames(c engine.ClientInfo, name string) engine.ClientInfo {
 }
 
 // pickStoredUsers returns users from all over a table, as the listener would admit them.
-func (m *Monitor) pickStoredUsers(ctx context.Context, l ClientListener, table, tenant string) (sample []engine.ClientInfo) {
-	view := m.cluster.Store.View()
+func (k *Checker) pickStoredUsers(ctx context.Context, l Listener, table, tenant string) (sample []engine.ClientInfo) {
+	view := k.cluster.Store.View()
 	_, total := view.Credentials(table, 0, 1)
 	size := min(total, sampleSize)
 	for i := range size {
@@ -90,12 +90,12 @@ func (m *Monitor) pickStoredUsers(ctx context.Context, l ClientListener, table, 
 }
 
 // probeConnectedClients finds the rights that come with a login, such as those in tokens and in the records of a database.
-func (m *Monitor) probeConnectedClients(ctx context.Context) []finding {
-	clients := m.pickClients()
+func (k *Checker) probeConnectedClients(ctx context.Context) []finding {
+	clients := k.pickClients()
 	user := func(c engine.ClientInfo) string { return cmp.Or(c.Username, c.ClientID) }
 	slices.SortStableFunc(clients, func(a, b engine.ClientInfo) int { return strings.Compare(user(a), user(b)) })
 	clients = slices.CompactFunc(clients, func(a, b engine.ClientInfo) bool { return user(a) == user(b) })
-	found := m.probeEachOther(ctx, clients, minWideUsers, "the connected clients")
+	found := k.probeEachOther(ctx, clients, minWideUsers, "the connected clients")
 	for i := range found {
 		found[i].Message += "."
 	}
@@ -103,7 +103,7 @@ func (m *Monitor) probeConnectedClients(ctx context.Context) []finding {
 }
 
 // probeEachOther returns a finding without its period if most of the users, and at least the given number, can reach beyond their own topics.
-func (m *Monitor) probeEachOther(ctx context.Context, users []engine.ClientInfo, least int, who string) []finding {
+func (k *Checker) probeEachOther(ctx context.Context, users []engine.ClientInfo, least int, who string) []finding {
 	if len(users) < least {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (m *Monitor) probeEachOther(ctx context.Context, users []engine.ClientInfo,
 		if findMountedNames(&users[i]) != 0 {
 			continue
 		}
-		switch r := m.findReach(ctx, &users[i], &users[(i+1)%len(users)]); {
+		switch r := k.findReach(ctx, &users[i], &users[(i+1)%len(users)]); {
 		case r.failed != "":
 			return unanswered(r.failed)
 		case r.by != "":
@@ -132,12 +132,12 @@ type reach struct {
 }
 
 // findReach finds out whether c may use an arbitrary topic, or a topic that the rules give to other by its name.
-func (m *Monitor) findReach(ctx context.Context, c, other *engine.ClientInfo) reach {
+func (k *Checker) findReach(ctx context.Context, c, other *engine.ClientInfo) reach {
 	level := arbitraryName()
-	if r := m.tryTopic(ctx, c, c.Mountpoint+level); r != (reach{}) || c.Mountpoint != other.Mountpoint {
+	if r := k.tryTopic(ctx, c, c.Mountpoint+level); r != (reach{}) || c.Mountpoint != other.Mountpoint {
 		return r
 	}
-	rules := m.o.Checklist.Rules()
+	rules := k.o.Rules()
 	own, _ := rules.AllowedFilters(other)
 	_, shared := rules.AllowedFilters(c)
 	var topics []string
@@ -152,7 +152,7 @@ func (m *Monitor) findReach(ctx context.Context, c, other *engine.ClientInfo) re
 		if !strings.HasPrefix(name, c.Mountpoint) {
 			name = c.Mountpoint + name
 		}
-		if r := m.tryTopic(ctx, c, name); r.failed != "" || (r.by != "" && m.tryTopic(ctx, other, name) != (reach{})) {
+		if r := k.tryTopic(ctx, c, name); r.failed != "" || (r.by != "" && k.tryTopic(ctx, other, name) != (reach{})) {
 			return r
 		}
 	}
@@ -160,9 +160,9 @@ func (m *Monitor) findReach(ctx context.Context, c, other *engine.ClientInfo) re
 }
 
 // tryTopic finds out whether a client may publish or subscribe to a topic.
-func (m *Monitor) tryTopic(ctx context.Context, c *engine.ClientInfo, name string) reach {
+func (k *Checker) tryTopic(ctx context.Context, c *engine.ClientInfo, name string) reach {
 	for _, action := range []engine.Action{engine.ActionPublish, engine.ActionSubscribe} {
-		allowed, steps := m.o.Engine.ExplainAccess(ctx, c, action, name)
+		allowed, steps := k.o.Engine.ExplainAccess(ctx, c, action, name)
 		if i := slices.IndexFunc(steps, func(s engine.AccessStep) bool { return s.Err != nil }); i >= 0 {
 			return reach{failed: steps[i].Name}
 		}

@@ -1,4 +1,4 @@
-package diagnosis
+package checklist
 
 import (
 	"cmp"
@@ -14,7 +14,7 @@ import (
 var nameNouns = map[engine.Names]string{engine.NameUsername: "username", engine.NameClientID: "client ID", engine.BothNames: "username or client ID"}
 
 // listProofs returns what each way of logging in to the listener proves.
-func (l ClientListener) listProofs() []engine.NamedProof {
+func (l Listener) listProofs() []engine.NamedProof {
 	info := l.Info()
 	byCertificate := engine.NamedProof{Name: "certificate", Verified: engine.NameUsername}
 	if l.RequiresCert && info.PeerCertLogin {
@@ -40,15 +40,15 @@ func (l ClientListener) listProofs() []engine.NamedProof {
 }
 
 // checkClientIDs compares the names that each login proves with the names that sessions, mountpoints and access rules rely on.
-func (m *Monitor) checkClientIDs(ctx context.Context) []finding {
-	sample, subscribed := m.pickClients(), m.findSubscribedNames()
-	return m.probeUsers(ctx, func(l ClientListener, r engine.ProbeResult) []finding {
+func (k *Checker) checkClientIDs(ctx context.Context) []finding {
+	sample, subscribed := k.pickClients(), k.findSubscribedNames()
+	return k.probeUsers(ctx, func(l Listener, r engine.ProbeResult) []finding {
 		proofs := l.listProofs()
 		found := checkUnverifiedLogins(ctx, l, len(proofs) > 0)
 		if found != nil {
 			return found
 		}
-		check := nameCheck{engine: m.o.Engine, listener: l, user: r, subscribed: subscribed}
+		check := nameCheck{engine: k.o.Engine, listener: l, user: r, subscribed: subscribed}
 		check.clients = slices.DeleteFunc(slices.Clone(sample), func(c engine.ClientInfo) bool { return !l.hasClient(c) })
 		check.hasLoginsByID = slices.ContainsFunc(proofs, func(p engine.NamedProof) bool { return p.Verified&engine.NameClientID != 0 })
 		for _, p := range proofs {
@@ -59,7 +59,7 @@ func (m *Monitor) checkClientIDs(ctx context.Context) []finding {
 }
 
 // checkUnverifiedLogins reports a listener on which no authenticator checks the names of devices.
-func checkUnverifiedLogins(ctx context.Context, l ClientListener, hasProofs bool) []finding {
+func checkUnverifiedLogins(ctx context.Context, l Listener, hasProofs bool) []finding {
 	if l.isSN() && l.Info().SharedUsername != "" && !l.RequiresCert {
 		return failed("lacewing ctl plugins unload sn --all-nodes", "All devices share one login, and can choose any client ID")
 	}
@@ -84,7 +84,7 @@ func checkUnverifiedLogins(ctx context.Context, l ClientListener, hasProofs bool
 // nameCheck has what the proofs are compared with, for one listener and zone.
 type nameCheck struct {
 	engine   *engine.Engine
-	listener ClientListener
+	listener Listener
 	user     engine.ProbeResult  // an arbitrary user with valid credentials
 	clients  []engine.ClientInfo // a sample of the listener's clients
 	// subscribed has the names on which an automatic subscription depends alone.
@@ -164,9 +164,9 @@ func (c nameCheck) findMisuse(p engine.NamedProof, chosen engine.Names) []findin
 }
 
 // findSubscribedNames returns the names that are the only placeholder of an automatic subscription. Access rules do not apply to those.
-func (m *Monitor) findSubscribedNames() (names engine.Names) {
-	cfg := m.o.Config()
-	if !m.cluster.Plugins.IsActive("modules") || !cfg.Bool("module.subscription") {
+func (k *Checker) findSubscribedNames() (names engine.Names) {
+	cfg := k.o.Config()
+	if !k.cluster.Plugins.IsActive("modules") || !cfg.Bool("module.subscription") {
 		return 0
 	}
 	for _, n := range cfg.Instances("module.subscription.$N.topic") {
@@ -188,13 +188,13 @@ func (c nameCheck) offerBinding() string {
 
 // withAnonymousSessions extends a check whose fixes bind sessions or topics to usernames. Those fixes harm the devices that have been
 // offline since they got their logins, so the findings begin with them.
-func withAnonymousSessions(check func(*Monitor, context.Context) []finding) func(*Monitor, context.Context) []finding {
-	return func(m *Monitor, ctx context.Context) []finding {
-		found := check(m, ctx)
+func withAnonymousSessions(check func(*Checker, context.Context) []finding) func(*Checker, context.Context) []finding {
+	return func(k *Checker, ctx context.Context) []finding {
+		found := check(k, ctx)
 		if len(found) == 0 {
 			return nil
 		}
-		count, example := m.countAnonymousSessions(ctx)
+		count, example := k.countAnonymousSessions(ctx)
 		if count == 0 {
 			return found
 		}
@@ -205,8 +205,8 @@ func withAnonymousSessions(check func(*Monitor, context.Context) []finding) func
 }
 
 // countAnonymousSessions counts the offline sessions without a username, and returns the client ID of one.
-func (m *Monitor) countAnonymousSessions(ctx context.Context) (count int, example string) {
-	for client := range m.o.Engine.LabelsIn(engine.OfflineClients, "") {
+func (k *Checker) countAnonymousSessions(ctx context.Context) (count int, example string) {
+	for client := range k.o.Engine.LabelsIn(engine.OfflineClients, "") {
 		if ctx.Err() != nil {
 			break
 		}

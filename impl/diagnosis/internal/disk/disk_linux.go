@@ -1,4 +1,4 @@
-package diagnosis
+package disk
 
 import (
 	"cmp"
@@ -10,8 +10,8 @@ import (
 // blockSize returns the unit of the block counts. Bsize is only the preferred size of a transfer, which is 1 MiB on virtiofs.
 func blockSize(st *syscall.Statfs_t) int64 { return int64(cmp.Or(st.Frsize, st.Bsize)) }
 
-// volatileFileSystem describes the file system of dir if it does not outlast a reboot or a container. Otherwise it returns "".
-func volatileFileSystem(dir string) string {
+// DescribeVolatile describes the file system of dir if it does not outlast a reboot or a container. Otherwise it returns "".
+func DescribeVolatile(dir string) string {
 	var st syscall.Statfs_t
 	if syscall.Statfs(dir, &st) != nil {
 		return ""

@@ -1,4 +1,4 @@
-package diagnosis
+package checklist
 
 import (
 	"slices"
@@ -9,7 +9,7 @@ import (
 
 func TestEveryWarningHasASecurityItem(t *testing.T) {
 	for _, kind := range risk.All {
-		if !slices.ContainsFunc(checklistItems(), func(item checklistItem) bool { return item.id == kind.Item && item.group == "security" }) {
+		if !slices.ContainsFunc(listItems(), func(item checklistItem) bool { return item.id == kind.Item && item.group == "security" }) {
 			t.Errorf("there is no item %q for the warning %q", kind.Item, kind.Warning)
 		}
 	}

@@ -1,19 +1,24 @@
-package diagnosis
+// Package events keeps the recent events of each node's clients in memory: connects, disconnects, rejections and dropped
+// messages. The node that receives an API request queries all nodes and merges their events.
+package events
 
 import (
 	"cmp"
 	"context"
 	"hash/maphash"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 	"unique"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/clock"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
@@ -22,10 +27,19 @@ import (
 // askEvents is the query for the events of one node. Its arguments are the API request's parameters.
 const askEvents admin.Query[api.ListEventsParams, api.Events] = "events"
 
-// eventLog records the client events of one node.
-type eventLog struct {
-	o       *Options
-	clock   *steadyClock
+// Options configure a [Log]. All but Now are required.
+type Options struct {
+	Node   string // name of this node
+	Engine *engine.Engine
+	Config func() *config.Config
+	Now    func() time.Time // the cluster's time by default
+}
+
+// Log records the client events of one node, and queries the logs of the others. It is safe for concurrent use.
+type Log struct {
+	o       Options
+	cluster *admin.Cluster
+	clock   *clock.Steady
 	ring    *ring
 	tallies *tallies
 
@@ -34,14 +48,21 @@ type eventLog struct {
 	remove func()         // guarded by mu: removes the engine hooks; nil while the log is disabled
 }
 
-func newEventLog(o *Options, clock *steadyClock) *eventLog {
-	l := &eventLog{o: o, clock: clock, ring: newRing(0, clock.now()), tallies: &tallies{seed: maphash.MakeSeed()}}
-	l.configure()
+// New returns a Log that has begun to record, and registers its query.
+func New(o Options, c *admin.Cluster) *Log {
+	if o.Now == nil {
+		o.Now = func() time.Time { return o.Engine.ClusterTime(time.Now()) }
+	}
+	l := &Log{o: o, cluster: c, clock: clock.NewSteady(o.Now), tallies: &tallies{seed: maphash.MakeSeed()}}
+	l.ring = newRing(0, l.clock.Now())
+	l.Configure()
+	askEvents.Answer(c.Queries, l.listOwn)
 	return l
 }
 
-// configure applies events.size. A size of 0 removes the hooks, so that a disabled log costs nothing.
-func (l *eventLog) configure() {
+// Configure applies events.size. Call it after each change of the configuration.
+// A size of 0 removes the hooks, so that a disabled log costs nothing.
+func (l *Log) Configure() {
 	size := l.o.Config().Int("events.size")
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,8 +79,8 @@ func (l *eventLog) configure() {
 	}
 }
 
-// run moves tallied events to the ring every second until ctx is done.
-func (l *eventLog) run(ctx context.Context) {
+// Run moves tallied events to the ring every second until ctx is done.
+func (l *Log) Run(ctx context.Context) {
 	l.o.Engine.Scheduler().Run(ctx, time.Second, func() periodic.Pace {
 		l.gather()
 		return periodic.Relaxed
@@ -67,10 +88,10 @@ func (l *eventLog) run(ctx context.Context) {
 }
 
 // gather moves the tallied events to the ring.
-func (l *eventLog) gather() {
+func (l *Log) gather() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.tallies.flush(l.clock.now(), func(e event) {
+	l.tallies.flush(l.clock.Now(), func(e event) {
 		if e.user == "" { // drop events carry no username, and the client may be offline
 			e.user, _ = l.o.Engine.UsernameOf(e.id)
 		}
@@ -123,11 +144,11 @@ var disconnectReasons = map[string]struct {
 }
 
 // happened is the engine hook for client events.
-func (l *eventLog) happened(ev engine.ClientEvent) {
+func (l *Log) happened(ev engine.ClientEvent) {
 	e := event{id: ev.Client.ClientID, code: uint8(ev.Code), topic: ev.Topic, count: 1}
 	rest := func(e *event) {
 		e.user, e.peer = ev.Client.Username, ev.Peer
-		e.at = l.clock.now()
+		e.at = l.clock.Now()
 		e.first = e.at
 	}
 	switch ev.Kind {
@@ -145,7 +166,7 @@ func (l *eventLog) happened(ev engine.ClientEvent) {
 		}
 	case engine.LoginRefused:
 		e.kind, e.reason = api.EventKindRefusedLogin, withDetail(ev.Code.String(), ev.Text)
-		ev.Client.Username = maskToken(ev.Client.Username)
+		ev.Client.Username = MaskToken(ev.Client.Username)
 	case engine.ClientLeft:
 		end, known := disconnectReasons[ev.Reason]
 		if !known {
@@ -174,8 +195,8 @@ func (l *eventLog) happened(ev engine.ClientEvent) {
 	l.ring.add(truncateEvent(e))
 }
 
-// maskToken hides a username that is a JSON Web Token. A token that was refused here may be valid elsewhere, or once a ban has ended.
-func maskToken(username string) string {
+// MaskToken hides a username that is a JSON Web Token. A token that was refused here may be valid elsewhere, or once a ban has ended.
+func MaskToken(username string) string {
 	if strings.Contains(username, "eyJ") && strings.Count(username, ".") >= 2 { // its header begins with {"
 		return "(token)"
 	}
@@ -191,17 +212,17 @@ func withDetail(reason, detail string) string {
 }
 
 // lost is the engine hook for dropped messages. The engine holds locks while it runs.
-func (l *eventLog) lost(id, topic, reason string) {
+func (l *Log) lost(id, topic, reason string) {
 	l.tallies.count(event{kind: api.EventKindDropped, id: id, topic: topic, reason: reason}, func(e *event) {
-		e.at = l.clock.now()
+		e.at = l.clock.Now()
 		e.first = e.at
 	})
 }
 
-// events handles askEvents on this node.
-func (l *eventLog) events(_ context.Context, p api.ListEventsParams) (api.Events, error) {
+// listOwn handles askEvents on this node.
+func (l *Log) listOwn(_ context.Context, p api.ListEventsParams) (api.Events, error) {
 	l.gather()
-	offset := l.clock.offset()
+	offset := l.clock.Offset()
 	before := int64(1<<63 - 1)
 	if p.Before != nil {
 		before = p.Before.UnixNano() - offset
@@ -247,9 +268,9 @@ func (e *event) show(node string, offset int64) api.Event {
 	return out
 }
 
-// Events lists the client events of all nodes, newest first.
-func (m *Monitor) Events(ctx context.Context, p api.ListEventsParams) (api.Events, error) {
-	all, err := askEvents.Ask(ctx, m.cluster, "", p)
+// List returns the client events of all nodes, newest first.
+func (l *Log) List(ctx context.Context, p api.ListEventsParams) (api.Events, error) {
+	all, err := askEvents.Ask(ctx, l.cluster, "", p)
 	if err != nil {
 		return api.Events{}, err
 	}
@@ -263,4 +284,35 @@ func (m *Monitor) Events(ctx context.Context, p api.ListEventsParams) (api.Event
 	slices.SortStableFunc(out.Items, func(a, b api.Event) int { return b.At.Compare(a.At) })
 	out.Items = out.Items[:min(len(out.Items), admin.RowLimit(p.Limit, 50))]
 	return out, nil
+}
+
+// OfClient returns a client's events of one kind from all nodes, newest first. It omits a node that does not answer.
+func (l *Log) OfClient(ctx context.Context, id string, kind api.EventKind) (all []api.Event) {
+	nodes, _ := askEvents.Ask(ctx, l.cluster, "", api.ListEventsParams{ClientId: &id, Kind: &kind})
+	for _, n := range nodes {
+		all = append(all, n.Value.Items...)
+	}
+	slices.SortStableFunc(all, func(a, b api.Event) int { return b.At.Compare(a.At) })
+	return all
+}
+
+// Login is what the log has recorded about a client's login.
+type Login struct {
+	Username string // "" if the client had none
+	Peer     netip.AddrPort
+	Facts    engine.LoginFacts
+}
+
+// LastLogin returns a client's latest login on this node. It reports false if there is none, or if it was too long to be recorded whole.
+func (l *Log) LastLogin(id string) (Login, bool) {
+	found, _ := l.ring.list(1, func(e *event) bool { return e.kind == api.EventKindConnected && e.id == id })
+	if len(found) == 0 {
+		return Login{}, false
+	}
+	last := found[0]
+	isComplete := last.login != unique.Handle[engine.LoginFacts]{} && !strings.HasSuffix(last.user, "…")
+	if !isComplete {
+		return Login{}, false
+	}
+	return Login{Username: last.user, Peer: last.peer, Facts: last.login.Value()}, true
 }

@@ -1,11 +1,11 @@
 //go:build linux || darwin
 
-package diagnosis
+package disk
 
 import "syscall"
 
-// diskFree returns the bytes available to unprivileged users on the file system of dir, and its total size.
-func diskFree(dir string) (free, size int64, ok bool) {
+// Free returns the bytes available to unprivileged users on the file system of dir, and its total size.
+func Free(dir string) (free, size int64, ok bool) {
 	var st syscall.Statfs_t
 	if dir == "" || syscall.Statfs(dir, &st) != nil {
 		return 0, 0, false

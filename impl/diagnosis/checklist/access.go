@@ -1,4 +1,4 @@
-package diagnosis
+package checklist
 
 import (
 	"cmp"
@@ -13,12 +13,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/authenticator"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// ClientListener is an open listener for MQTT clients or of a gateway.
-type ClientListener struct {
+// Listener is an open listener for MQTT clients or of a gateway.
+type Listener struct {
 	*engine.Listener
 	Name         string
 	Address      string
@@ -27,7 +28,7 @@ type ClientListener struct {
 	IsProxied    bool // the addresses of its clients come from the PROXY protocol
 }
 
-func (l ClientListener) local() netip.AddrPort {
+func (l Listener) local() netip.AddrPort {
 	address, _ := netip.ParseAddrPort(l.Address) // a bound address is valid
 	return address
 }
@@ -48,16 +49,11 @@ var knownLogins = [][2]string{{"admin", "public"}, {"admin", "admin"}, {"guest",
 // arbitraryName returns a name that no account or rule has, so no external server can lock an account because of it.
 func arbitraryName() string { return "checklist" + strings.ToLower(rand.Text()[:12]) }
 
-// isBuiltIn reports whether a blocking authenticator decides without an external service, which might count a failed login.
-func isBuiltIn(authenticator string) bool {
-	return authenticator == "auth_username" || authenticator == "auth_clientid"
-}
-
 // isSN reports whether the listener's devices send no credentials, so that the gateway logs in for all of them.
-func (l ClientListener) isSN() bool { return l.Info().Protocol == "mqtt:sn" }
+func (l Listener) isSN() bool { return l.Info().Protocol == "mqtt:sn" }
 
 // newProbe returns a client that can open a connection to the listener.
-func (l ClientListener) newProbe(username, password string) engine.Probe {
+func (l Listener) newProbe(username, password string) engine.Probe {
 	p := engine.Probe{ClientID: arbitraryName(), Username: username, Password: password, Conn: engine.ConnInfo{Peer: remotePeer, Local: l.local(), Proxied: l.IsProxied}}
 	if p.Conn.Local.Addr().IsLoopback() && !l.IsProxied {
 		p.Conn.Peer = p.Conn.Local
@@ -70,7 +66,7 @@ func (l ClientListener) newProbe(username, password string) engine.Probe {
 }
 
 // isInternal reports whether this is the listener that is meant to be open, so that closeInternal is the fix for its findings.
-func (l ClientListener) isInternal() bool {
+func (l Listener) isInternal() bool {
 	return l.Name == "mqtt:tcp internal" && l.Info().Zone == "internal"
 }
 
@@ -85,21 +81,21 @@ func zoneFix(zone, key, value string) string {
 }
 
 // checkAccessInEffect returns a finding if the node's state keeps it from telling whom it would admit.
-func (m *Monitor) checkAccessInEffect() []finding {
-	if s := m.o.Status(); s.Check(gate.Devices) != nil && s.State != gate.Voting {
+func (k *Checker) checkAccessInEffect() []finding {
+	if s := k.o.Status(); s.Check(gate.Devices) != nil && s.State != gate.Voting {
 		return undecided("lacewing ctl alerts", "The node is %s, so its users, plugins and access rules may not be in effect.", s.State)
 	}
 	return nil
 }
 
 // probeListeners calls check for each listener. The messages of check lack their period, and get the names of the listeners.
-func (m *Monitor) probeListeners(check func(ClientListener) []finding) (found []finding) {
-	if found := m.checkAccessInEffect(); found != nil || m.o.IsTiebreaker {
+func (k *Checker) probeListeners(check func(Listener) []finding) (found []finding) {
+	if found := k.checkAccessInEffect(); found != nil || k.o.IsTiebreaker {
 		return found
 	}
 	var names [][]string
 	isOpen := map[string]bool{}
-	for _, l := range m.o.Checklist.Listeners() {
+	for _, l := range k.o.Listeners() {
 		key, _ := listenerKey(l.Name)
 		isOpen[key] = true
 		for _, f := range check(l) {
@@ -116,10 +112,10 @@ func (m *Monitor) probeListeners(check func(ClientListener) []finding) (found []
 	for i := range found {
 		found[i].Message += " on " + strings.Join(slices.Compact(names[i]), ", ") + "."
 	}
-	for _, l := range m.o.Config().Listeners() {
+	for _, l := range k.o.Config().Listeners() {
 		if !isOpen[l.Key()] {
 			fix := fmt.Sprintf("If it has failed, see its alert. If it was stopped, run lacewing ctl listeners restart mqtt:%s %s --node %s. "+
-				"To turn it off on this node, run: lacewing ctl config set --node %[3]s %s off", l.Type, l.Name, m.cluster.NodeName(), l.Key())
+				"To turn it off on this node, run: lacewing ctl config set --node %[3]s %s off", l.Type, l.Name, k.cluster.NodeName(), l.Key())
 			found = append(found, undecided(fix,
 				"The listener %s is configured, but has been stopped or could not be opened, so it cannot be checked.", l.Key())...)
 		}
@@ -136,8 +132,8 @@ func isUnavailable(r engine.ProbeResult) bool {
 	return r.Authenticator != "" && (r.Code == packet.ServerUnavailable || r.Code == packet.ServerBusy)
 }
 
-func (m *Monitor) checkAnonymous(ctx context.Context) []finding {
-	return m.probeListeners(func(l ClientListener) (found []finding) {
+func (k *Checker) checkAnonymous(ctx context.Context) []finding {
+	return k.probeListeners(func(l Listener) (found []finding) {
 		if l.RequiresCert {
 			return nil
 		}
@@ -153,20 +149,20 @@ func (m *Monitor) checkAnonymous(ctx context.Context) []finding {
 			case isUnavailable(r):
 				found = unanswered(r.Authenticator)
 			case r.Code == packet.Success:
-				return failed(m.anonymousFix(l, r), "%s is admitted", try.who)
+				return failed(k.anonymousFix(l, r), "%s is admitted", try.who)
 			}
 		}
 		local := l.newProbe("", "") // a proxy on this machine makes every client local
 		local.Conn.Peer = netip.AddrPortFrom(netip.IPv6Loopback(), remotePeer.Port())
-		if !m.o.Engine.HasLogins() && engine.ProbeLogin(ctx, l.Listener, local).Code == packet.Success {
-			return failed(m.anonymousFix(l, engine.ProbeResult{}), "A client on the broker's own machine is admitted without credentials")
+		if !k.o.Engine.HasLogins() && engine.ProbeLogin(ctx, l.Listener, local).Code == packet.Success {
+			return failed(k.anonymousFix(l, engine.ProbeResult{}), "A client on the broker's own machine is admitted without credentials")
 		}
 		return found
 	})
 }
 
 // anonymousFix says how to reject a client that was admitted without valid credentials.
-func (m *Monitor) anonymousFix(l ClientListener, r engine.ProbeResult) string {
+func (k *Checker) anonymousFix(l Listener, r engine.ProbeResult) string {
 	if r.Authenticator != "" {
 		return "Correct the plugin " + r.Authenticator + " or its server. To try a login, run: lacewing ctl auth test"
 	}
@@ -174,18 +170,18 @@ func (m *Monitor) anonymousFix(l ClientListener, r engine.ProbeResult) string {
 		return addLogins
 	}
 	const when = "When every device has a login, run: "
-	zone, cfg := l.Info().Zone, m.o.Config()
+	zone, cfg := l.Info().Zone, k.o.Config()
 	if origin, _ := cfg.Origin("zone." + zone + ".allow_anonymous"); origin == config.OriginDefault && cfg.Bool("mqtt.allow_anonymous") {
 		return when + "lacewing ctl config set mqtt.allow_anonymous false"
 	}
 	return when + zoneFix(zone, "allow_anonymous", "false")
 }
 
-func (m *Monitor) checkKnownCredentials(ctx context.Context) []finding {
-	return m.probeListeners(func(l ClientListener) (found []finding) {
+func (k *Checker) checkKnownCredentials(ctx context.Context) []finding {
+	return k.probeListeners(func(l Listener) (found []finding) {
 		for _, login := range knownLogins {
 			p := l.newProbe(login[0], login[1])
-			p.ClientID, p.MayAsk = login[0], isBuiltIn
+			p.ClientID, p.MayAsk = login[0], authenticator.IsBuiltIn
 			r := engine.ProbeLogin(ctx, l.Listener, p)
 			fix := "Change the password in " + r.Authenticator + "."
 			switch r.Authenticator {
@@ -200,20 +196,20 @@ func (m *Monitor) checkKnownCredentials(ctx context.Context) []finding {
 	})
 }
 
-func (m *Monitor) checkKnownAccounts(ctx context.Context) []finding {
-	return append(m.checkKnownAPIKeys(ctx), m.checkKnownAdminPasswords(ctx)...)
+func (k *Checker) checkKnownAccounts(ctx context.Context) []finding {
+	return append(k.checkKnownAPIKeys(ctx), k.checkKnownAdminPasswords(ctx)...)
 }
 
 // checkKnownAPIKeys tries the passwords of knownLogins on all API keys. A viewer can read the checklist, so it does not name the key.
-func (m *Monitor) checkKnownAPIKeys(ctx context.Context) []finding {
-	view := m.cluster.Store.View()
+func (k *Checker) checkKnownAPIKeys(ctx context.Context) []finding {
+	view := k.cluster.Store.View()
 	_, total := view.Applications(0, 0)
 	keys, _ := view.Applications(0, total)
 	for _, key := range keys {
 		if ctx.Err() != nil {
 			return undecided("Run the checklist again, or skip this item.", "Some API keys were not checked.")
 		}
-		if slices.ContainsFunc(knownLogins, func(login [2]string) bool { return view.CheckApplication(key.ID, login[1], m.o.Now()) }) {
+		if slices.ContainsFunc(knownLogins, func(login [2]string) bool { return view.CheckApplication(key.ID, login[1], k.now()) }) {
 			return failed("Give its programs a new key, remove it from any management.bootstrap_file, and run: lacewing ctl apikeys delete ID",
 				"An API key has a well-known secret.")
 		}
@@ -225,9 +221,9 @@ func (m *Monitor) checkKnownAPIKeys(ctx context.Context) []finding {
 const maxCheckedAdmins = 100
 
 // checkKnownAdminPasswords tries the passwords that knownLogins has for admin on all admin users.
-func (m *Monitor) checkKnownAdminPasswords(ctx context.Context) (found []finding) {
-	users, total := m.cluster.Store.View().Users(0, maxCheckedAdmins)
-	previous, _ := m.knownPasswords.Load().(map[raftstore.Hash]bool)
+func (k *Checker) checkKnownAdminPasswords(ctx context.Context) (found []finding) {
+	users, total := k.cluster.Store.View().Users(0, maxCheckedAdmins)
+	previous, _ := k.knownPasswords.Load().(map[raftstore.Hash]bool)
 	results := map[raftstore.Hash]bool{}
 	for _, u := range users {
 		isKnown, isChecked := previous[u.Hash]
@@ -244,7 +240,7 @@ func (m *Monitor) checkKnownAdminPasswords(ctx context.Context) (found []finding
 			found = failed("lacewing ctl admins passwd NAME", "An admin user has a well-known password.")
 		}
 	}
-	m.knownPasswords.Store(results)
+	k.knownPasswords.Store(results)
 	if found == nil && total > 0 {
 		return undecided("Run the checklist again, or skip this item.", "The passwords of %d admin users were not checked.", total)
 	}
@@ -252,14 +248,14 @@ func (m *Monitor) checkKnownAdminPasswords(ctx context.Context) (found []finding
 }
 
 // probeUsers calls check for an arbitrary user with valid credentials on each listener, without a tenant and in each zone of tenants.
-func (m *Monitor) probeUsers(ctx context.Context, check func(ClientListener, engine.ProbeResult) []finding) []finding {
+func (k *Checker) probeUsers(ctx context.Context, check func(Listener, engine.ProbeResult) []finding) []finding {
 	tenants, zones := []string{""}, map[string]bool{}
-	for _, t := range m.cluster.Store.View().Tenants() {
+	for _, t := range k.cluster.Store.View().Tenants() {
 		if !zones[t.Zone] && !t.Deleting {
 			tenants, zones[t.Zone] = append(tenants, t.Name), true
 		}
 	}
-	return m.probeListeners(func(l ClientListener) (found []finding) {
+	return k.probeListeners(func(l Listener) (found []finding) {
 		admitted := false
 		for _, tenant := range tenants {
 			p := l.newProbe(arbitraryName(), "")

@@ -1,11 +1,9 @@
-package diagnosis
+package explain
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
-	"unique"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
@@ -17,15 +15,15 @@ import (
 // is filled in: the explanation has a verdict only if every possible login gets the same one.
 
 // ownPublish explains the steps up to routing for a publisher on this node.
-func (m *Monitor) ownPublish(ctx context.Context, q publishQuery) (messagePath, error) {
+func (x *Explainer) ownPublish(ctx context.Context, q publishQuery) (messagePath, error) {
 	id, username := *q.Question.Publisher, q.Question.Username
-	if p := m.predictKnownLogin(id, username); p != nil {
-		return m.explainPublish(ctx, q.Message, p, true), nil
+	if p := x.predictKnownLogin(id, username); p != nil {
+		return x.explainPublish(ctx, q.Message, p, true), nil
 	}
-	logins, missing := m.listPossibleLogins(ctx, id, username)
+	logins, missing := x.listPossibleLogins(ctx, id, username)
 	var paths []messagePath
 	for _, c := range logins {
-		paths = append(paths, m.explainPublish(ctx, q.Message, m.o.Engine.PredictClient(c, missing), false))
+		paths = append(paths, x.explainPublish(ctx, q.Message, x.o.Engine.PredictClient(c, missing), false))
 	}
 	differs := func(w messagePath) bool {
 		return w.Ended != paths[0].Ended || w.Sure != paths[0].Sure || w.Message != paths[0].Message
@@ -42,52 +40,36 @@ func (m *Monitor) ownPublish(ctx context.Context, q publishQuery) (messagePath, 
 		cases = append(cases, where+", "+paths[i].summarize())
 	}
 	w := messagePath{Message: q.Message}
-	w.step(m, api.StepStageLogin, api.StepOutcomeUnsure, id, "the client has no session and no recent login, so its zone and its login are unknown: %s", strings.Join(cases, "; ")).Advice =
+	w.step(x, api.StepStageLogin, api.StepOutcomeUnsure, id, "the client has no session and no recent login, so its zone and its login are unknown: %s", strings.Join(cases, "; ")).Advice =
 		new("test it on its listener: lacewing ctl auth test --listener NAME")
 	return w, nil
 }
 
-// summarize returns the step that ends the path or makes it unsure, or else the topic on which the message is published.
-func (w *messagePath) summarize() string {
-	for _, s := range slices.Backward(w.Steps) {
-		if s.Outcome == api.StepOutcomeEnds || s.Outcome == api.StepOutcomeUnsure {
-			return s.Message
-		}
-	}
-	return fmt.Sprintf("the client may publish to %s", w.Message.Topic)
-}
-
 // predictKnownLogin returns a predictor for the present or the last login of a client, or nil. A username selects only a login with that name.
-func (m *Monitor) predictKnownLogin(id string, username *string) *engine.Predictor {
-	e := m.o.Engine
+func (x *Explainer) predictKnownLogin(id string, username *string) *engine.Predictor {
+	e := x.o.Engine
 	if p := e.PredictSession(id); p != nil {
 		_, isConnected := e.Client(id)
 		if c, _ := p.Client(); isConnected || username == nil || c.HasUsername && c.Username == *username {
 			return p
 		}
 	}
-	found, _ := m.events.ring.list(1, func(ev *event) bool { return ev.kind == api.EventKindConnected && ev.id == id })
-	if len(found) == 0 {
+	last, isRecorded := x.o.Events.LastLogin(id)
+	if !isRecorded || username != nil && *username != last.Username {
 		return nil
 	}
-	last := found[0]
-	isComplete := last.login != unique.Handle[engine.LoginFacts]{} && !strings.HasSuffix(last.user, "…")
-	if !isComplete || username != nil && *username != last.user {
-		return nil
-	}
-	c := engine.ClientInfo{ClientID: id, Username: last.user, HasUsername: last.user != "", Peer: last.peer, Tenant: m.tenantOf(id)}
-	login := last.login.Value()
-	login.ApplyTo(&c)
-	if login.IsPartial {
+	c := engine.ClientInfo{ClientID: id, Username: last.Username, HasUsername: last.Username != "", Peer: last.Peer, Tenant: x.tenantOf(id)}
+	last.Facts.ApplyTo(&c)
+	if last.Facts.IsPartial {
 		return e.PredictClient(c, engine.FactLogin)
 	}
 	return e.PredictClient(c, 0)
 }
 
 // listPossibleLogins describes a client once for each way in which the node's listeners could admit it, at least once. missing applies to all.
-func (m *Monitor) listPossibleLogins(ctx context.Context, id string, username *string) (all []engine.ClientInfo, missing engine.Facts) {
-	e := m.o.Engine
-	c, missing := engine.ClientInfo{ClientID: id, Tenant: m.tenantOf(id)}, engine.FactUsername|engine.FactAddress|engine.FactLogin
+func (x *Explainer) listPossibleLogins(ctx context.Context, id string, username *string) (all []engine.ClientInfo, missing engine.Facts) {
+	e := x.o.Engine
+	c, missing := engine.ClientInfo{ClientID: id, Tenant: x.tenantOf(id)}, engine.FactUsername|engine.FactAddress|engine.FactLogin
 	if username != nil {
 		c.Username, c.HasUsername, missing = *username, true, missing&^engine.FactUsername
 	}
@@ -128,8 +110,8 @@ func (m *Monitor) listPossibleLogins(ctx context.Context, id string, username *s
 }
 
 // tenantOf returns the tenant whose prefix a client ID has, or "".
-func (m *Monitor) tenantOf(id string) string {
-	if tenant := tenantname.Prefix(id); m.o.Engine.HasTenant(tenant) {
+func (x *Explainer) tenantOf(id string) string {
+	if tenant := tenantname.Prefix(id); x.o.Engine.HasTenant(tenant) {
 		return tenant
 	}
 	return ""

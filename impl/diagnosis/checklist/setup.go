@@ -1,4 +1,4 @@
-package diagnosis
+package checklist
 
 import (
 	"cmp"
@@ -10,7 +10,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/disk"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/shell"
 )
@@ -25,18 +27,18 @@ func inFile(setting string) string {
 	return "Set " + setting + " in the configuration file, and restart the node."
 }
 
-func (m *Monitor) checkAdminPassword(context.Context) []finding {
-	if !m.o.DefaultPassword() {
-		return m.checkAccessInEffect()
+func (k *Checker) checkAdminPassword(context.Context) []finding {
+	if !k.o.DefaultPassword() {
+		return k.checkAccessInEffect()
 	}
-	return failed("lacewing ctl admins passwd "+shell.Quote(cmp.Or(m.o.Config().String("dashboard.default_user.login"), "admin")),
+	return failed("lacewing ctl admins passwd "+shell.Quote(cmp.Or(k.o.Config().String("dashboard.default_user.login"), "admin")),
 		"An admin user still has the default password.")
 }
 
-func (m *Monitor) checkCertificates(context.Context) (found []finding) {
-	for _, c := range m.o.Checklist.Certificates() {
+func (k *Checker) checkCertificates(context.Context) (found []finding) {
+	for _, c := range k.o.Certificates() {
 		switch {
-		case c.NotAfter.Before(m.o.Now()):
+		case c.NotAfter.Before(k.now()):
 			found = append(found, failed("Replace its files, which the node loads within a minute. To load them now, run: lacewing ctl reload certificates", "The certificate of %s has expired.", c.Listener)...)
 		case c.SelfSigned && c.Listener != "cluster port": // the nodes may trust one shared certificate
 			fix := inFile("acme.domains, or the listener's certfile and keyfile,")
@@ -56,9 +58,9 @@ func installCertificate(key string) string {
 	return fmt.Sprintf("Copy a certificate that your devices trust to every node, and run: lacewing ctl config set %s.certfile=CERTFILE %[1]s.keyfile=KEYFILE", key)
 }
 
-func (m *Monitor) checkTLS(context.Context) []finding {
-	hasTLS := slices.ContainsFunc(m.o.Checklist.Listeners(), func(l ClientListener) bool { return l.IsEncrypted && strings.HasPrefix(l.Name, "mqtt:") })
-	return m.probeListeners(func(l ClientListener) []finding {
+func (k *Checker) checkTLS(context.Context) []finding {
+	hasTLS := slices.ContainsFunc(k.o.Listeners(), func(l Listener) bool { return l.IsEncrypted && strings.HasPrefix(l.Name, "mqtt:") })
+	return k.probeListeners(func(l Listener) []finding {
 		key, isMQTT := listenerKey(l.Name)
 		switch {
 		case l.local().Addr().IsLoopback():
@@ -80,61 +82,57 @@ func (m *Monitor) checkTLS(context.Context) []finding {
 	})
 }
 
-func (m *Monitor) checkDurability(context.Context) []finding {
-	if m.o.Config().Bool("store.volatile") {
+func (k *Checker) checkDurability(context.Context) []finding {
+	if k.o.Config().Bool("store.volatile") {
 		return failed(inFile("store.volatile = false"), "The node starts even if it has lost its store, because store.volatile is on.")
 	}
-	mode := m.o.Config().String("store.durability")
+	mode := k.o.Config().String("store.durability")
 	return failedIf(mode != "fsync", inFile("store.durability = fsync"), "A power loss can lose acknowledged messages, because store.durability is %s.", mode)
 }
 
-func (m *Monitor) checkDisk(ctx context.Context) []finding {
-	if kind := volatileFileSystem(m.o.Dir); kind != "" {
+func (k *Checker) checkDisk(ctx context.Context) []finding {
+	if kind := disk.DescribeVolatile(k.o.Dir); kind != "" {
 		return failed("Move the data directory to a persistent disk or volume.", "The data directory is on %s.", kind)
 	}
-	room, _, ok := diskFree(m.o.Dir)
+	room, _, ok := disk.Free(k.o.Dir)
 	if !ok {
 		return undecided("Compare the disk with store.max_bytes yourself, and skip this item.", "The free space of the disk is unknown.")
 	}
-	if m.o.IsTiebreaker {
-		return m.checkRoomForCopies(ctx, room+m.o.CopiesBytes())
+	if k.o.IsTiebreaker {
+		return k.checkRoomForCopies(ctx, room+k.o.CopiesBytes())
 	}
-	cfg := m.o.Config()
+	cfg := k.o.Config()
 	if cfg.IsAuto("store.max_bytes") {
 		return nil
 	}
-	store, _ := m.o.Engine.StoreStats() // a store error has its alert
-	room += store.Bytes + store.Reserved + m.o.CopiesBytes()
-	limit, copies := int64(cfg.Bytes("store.max_bytes")), int64(m.copies())
+	store, _ := k.o.Engine.StoreStats() // a store error has its alert
+	room += store.Bytes + store.Reserved + k.o.CopiesBytes()
+	limit, copies := int64(cfg.Bytes("store.max_bytes")), int64(k.copies())
 	return failedIf(limit > room/copies, inFile("store.max_bytes = auto"),
 		"The disk has room for %d MB for each copy, but store.max_bytes is %d MB.", room/copies>>20, limit>>20)
 }
 
 // checkRoomForCopies checks the disk of a tiebreaker, whose copies grow to the limits of the servers instead of its own.
-func (m *Monitor) checkRoomForCopies(ctx context.Context, room int64) []finding {
-	reports, _ := admin.OnEach(ctx, m.cluster.Peers(), askState.With(struct{}{})) // a server that fails has its own finding
-	var limit int64
-	for _, r := range reports {
-		limit = max(limit, r.StoreLimit)
-	}
-	roomForEach := room / int64(max(m.copies()-1, 1))
+func (k *Checker) checkRoomForCopies(ctx context.Context, room int64) []finding {
+	limit := k.o.Monitor.LargestPeerStoreLimit(ctx) // a server that fails has its own finding
+	roomForEach := room / int64(max(k.copies()-1, 1))
 	return failedIf(limit > roomForEach, "Enlarge the tiebreaker's disk, or lower store.max_bytes on the servers.",
 		"The tiebreaker's disk has room for %d MB for each copy, but a server's store can grow to %d MB.", roomForEach>>20, limit>>20)
 }
 
 // checkMemory covers the case in which the item's alarm cannot be raised.
-func (m *Monitor) checkMemory(context.Context) []finding {
-	if m.o.MemoryLimit == 0 {
+func (k *Checker) checkMemory(context.Context) []finding {
+	if k.o.MemoryLimit == 0 {
 		return undecided(inFile("node.memory_limit"), "The memory limit is unknown.")
 	}
 	return nil
 }
 
-func (m *Monitor) checkDescriptors(context.Context) []finding {
-	if m.o.IsTiebreaker {
+func (k *Checker) checkDescriptors(context.Context) []finding {
+	if k.o.IsTiebreaker {
 		return nil
 	}
-	limit := m.o.Checklist.Descriptors
+	limit := k.o.Descriptors
 	if limit == 0 {
 		return undecided("Check the limit yourself, and skip this item.", "The file descriptor limit is unknown.")
 	}
@@ -145,12 +143,12 @@ func (m *Monitor) checkDescriptors(context.Context) []finding {
 const addNodes = "Add nodes with lacewing ctl cluster join NODE. The third can be a small machine with cluster.role = tiebreaker. " +
 	"To accept a single node, run: lacewing ctl checklist --skip cluster"
 
-func (m *Monitor) checkClusterSize(context.Context) []finding {
-	return failedIf(len(m.cluster.Nodes()) < 3, addNodes, "With fewer than three nodes, the cluster tolerates the loss of none.")
+func (k *Checker) checkClusterSize(context.Context) []finding {
+	return failedIf(len(k.cluster.Nodes()) < 3, addNodes, "With fewer than three nodes, the cluster tolerates the loss of none.")
 }
 
-func (m *Monitor) checkSameAccess(ctx context.Context) (found []finding) {
-	err := m.o.Checklist.AccessDifferences(ctx, m.cluster, func(difference, advice string) { found = append(found, failed(advice, "%s", difference)...) })
+func (k *Checker) checkSameAccess(ctx context.Context) (found []finding) {
+	err := k.o.AccessDifferences(ctx, k.cluster, func(difference, advice string) { found = append(found, failed(advice, "%s", difference)...) })
 	if err != nil {
 		return undecided("lacewing ctl acl status", "The nodes cannot be compared: %v.", err)
 	}
@@ -158,34 +156,34 @@ func (m *Monitor) checkSameAccess(ctx context.Context) (found []finding) {
 }
 
 // copies returns the number of nodes that should store each session.
-func (m *Monitor) copies() int {
-	if r := m.replication(); r != nil {
+func (k *Checker) copies() int {
+	if r := k.o.Monitor.Replication(); r != nil {
 		return max(r.Copies, 1)
 	}
 	return 1
 }
 
-func (m *Monitor) checkReplication(context.Context) []finding {
+func (k *Checker) checkReplication(context.Context) []finding {
 	fix := "lacewing ctl config set cluster.replication.copies auto"
-	if len(m.cluster.Nodes()) < 3 {
+	if len(k.cluster.Nodes()) < 3 {
 		fix = addNodes
 	}
-	return failedIf(m.copies() == 1, fix, "Each session is stored on one node, and is lost with that node's disk.")
+	return failedIf(k.copies() == 1, fix, "Each session is stored on one node, and is lost with that node's disk.")
 }
 
-func (m *Monitor) checkRack(context.Context) []finding {
-	if m.copies() == 1 {
+func (k *Checker) checkRack(context.Context) []finding {
+	if k.copies() == 1 {
 		return nil
 	}
-	if risk := m.o.Checklist.RackRisk(); risk != "" {
+	if risk := k.o.RackRisk(); risk != "" {
 		return failed(inFile("cluster.replication.rack"), "%s", risk)
 	}
-	return failedIf(m.o.Config().String("cluster.replication.rack") == "",
+	return failedIf(k.o.Config().String("cluster.replication.rack") == "",
 		inFile("cluster.replication.rack to the node's rack or availability zone"), "The node has no rack, so all copies of a session may fail together.")
 }
 
-func (m *Monitor) checkFailover(context.Context) (found []finding) {
-	r := m.replication()
+func (k *Checker) checkFailover(context.Context) (found []finding) {
+	r := k.o.Monitor.Replication()
 	if r == nil || r.Shortages == nil {
 		return undecided("Start or upgrade the other nodes, and end their drains. To see their states, run: lacewing ctl cluster status",
 			"Too few other nodes are running and accept clients, or one of them does not report its capacity.")
@@ -196,36 +194,36 @@ func (m *Monitor) checkFailover(context.Context) (found []finding) {
 	return found
 }
 
-func (m *Monitor) checkServing(context.Context) []finding {
-	s := m.o.Status()
+func (k *Checker) checkServing(context.Context) []finding {
+	s := k.o.Status()
 	if s.State == gate.Draining {
 		return failed("lacewing ctl cluster drain --stop", "The node is drained.")
 	}
-	if s.State == gate.Serving && len(m.o.Checklist.Listeners()) == 0 {
+	if s.State == gate.Serving && len(k.o.Listeners()) == 0 {
 		return failed("Restart a stopped listener, or run: lacewing ctl config set listener.ssl.external 8883", "The node has no open listener for clients.")
 	}
 	return failedIf(s.State != gate.Serving && s.State != gate.Voting, "lacewing ctl alerts", "The node is %s: %v.", s.State, s.Reason)
 }
 
-func (m *Monitor) checkLogLevel(context.Context) []finding {
-	level := m.o.Config().String("log.level")
+func (k *Checker) checkLogLevel(context.Context) []finding {
+	level := k.o.Config().String("log.level")
 	return failedIf(!slices.Contains([]string{"debug", "info", "notice", "warning"}, level), "lacewing ctl config set log.level warning",
 		"Alarms are not logged, because log.level is %s.", level)
 }
 
-func (m *Monitor) checkOverrides(context.Context) (found []finding) {
-	for _, o := range m.o.Checklist.Overrides() {
+func (k *Checker) checkOverrides(context.Context) (found []finding) {
+	for _, o := range k.o.Overrides() {
 		fix := "If the runtime value is right, remove the other one, and reload the configuration. To use the other one instead, run: lacewing ctl config unset " + o.Key
 		found = append(found, failedIf(o.Conflict, fix, "A runtime change of %s takes precedence over %s.", o.Key, o.FileSource)...)
 	}
-	return append(found, m.checkKeptSettings()...)
+	return append(found, k.checkKeptSettings()...)
 }
 
 // checkKeptSettings reports the settings of plugins that an upgrade has stored, while they have an effect.
-func (m *Monitor) checkKeptSettings() (found []finding) {
-	cfg := m.o.Config()
+func (k *Checker) checkKeptSettings() (found []finding) {
+	cfg := k.o.Config()
 	for _, v := range cfg.KeptValues() {
-		_, runs := m.cluster.Plugins.Running(v.Row.Plugin)
+		_, runs := k.cluster.Plugins.Running(v.Row.Plugin)
 		hasEffect, fix := runs, "State the value that you want, for example with: lacewing ctl config set "+v.Key+" VALUE"
 		if v.Key == config.DormantUsersKey(v.Row.Plugin) {
 			hasEffect = !runs && len(cfg.StatedUsers(v.Row.Plugin)) > 0
@@ -236,14 +234,15 @@ func (m *Monitor) checkKeptSettings() (found []finding) {
 	return found
 }
 
-func (m *Monitor) checkAlerts(ctx context.Context) (found []finding) {
-	all, err := m.Troubles(ctx)
+func (k *Checker) checkAlerts(ctx context.Context) (found []finding) {
+	all, err := k.o.Monitor.Troubles(ctx)
 	if err != nil {
 		return undecided("lacewing ctl alerts", "The alerts cannot be listed: %v.", err)
 	}
-	items := checklistItems()
+	items := listItems()
 	for _, t := range all.Items {
-		hasItem := slices.ContainsFunc(items, func(item checklistItem) bool { return slices.Contains(item.alarms, definitionOf(t)) })
+		d, _ := alarm.Lookup(conv.Deref(t.Name))
+		hasItem := slices.ContainsFunc(items, func(item checklistItem) bool { return slices.Contains(item.alarms, d) })
 		if t.Severity == api.Notice || hasItem {
 			continue
 		}

@@ -1,4 +1,4 @@
-package diagnosis
+package explain
 
 import (
 	"context"
@@ -20,13 +20,13 @@ func (anyUser) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.
 
 func TestExplainPublisherThatHasLeft(t *testing.T) {
 	w := newWorld(t, `{deny, all, publish, ["secret"]}. {allow, all}.`, nil)
-	w.e.AddAuthenticator("test", 0, anyUser{})
-	w.connect("reader").subscribe("#", 0)
+	w.Engine.AddAuthenticator("test", 0, anyUser{})
+	w.Connect("reader").Subscribe("#", 0)
 	open := engine.DefaultZone()
 	open.EnableACL = false
-	testkit.Must(t, w.e.SetZone("open", open))
-	external := w.l
-	inOpenZone, err := w.e.AddListener(engine.ListenerOptions{Name: "open", Protocol: "mqtt:tcp", Zone: "open"})
+	testkit.Must(t, w.Engine.SetZone("open", open))
+	external := w.Listener
+	inOpenZone, err := w.Engine.AddListener(engine.ListenerOptions{Name: "open", Protocol: "mqtt:tcp", Zone: "open"})
 	testkit.Must(t, err)
 
 	for _, c := range []struct {
@@ -42,10 +42,10 @@ func TestExplainPublisherThatHasLeft(t *testing.T) {
 		{"unknown", "", nil, "secret", "unsure", "its zone and its login are unknown"},
 		{"unknown", "", nil, "public", "yes", "the client is not connected"},
 	} {
-		if w.l = c.listener; w.l != nil {
-			w.connect(c.id, func(p *packet.Connect) { p.Username, p.HasUsername = c.user, true }).say(&packet.Disconnect{})
+		if w.Listener = c.listener; w.Listener != nil {
+			w.Connect(c.id, func(p *packet.Connect) { p.Username, p.HasUsername = c.user, true }).MustSend(&packet.Disconnect{})
 		}
-		if _, exists := w.e.Session(c.id); exists {
+		if _, exists := w.Engine.Session(c.id); exists {
 			t.Fatalf("%s still has a session", c.id)
 		}
 		x := w.explain(api.Question{Publisher: &c.id, Topic: c.topic})

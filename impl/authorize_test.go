@@ -129,7 +129,7 @@ var provisioning = map[string]string{
 	"v5": `kick_client kick_clients list_bans create_ban delete_ban list_users create_user get_user update_user delete_user import_users
 		list_user_rules create_user_rules get_user_rules put_user_rules delete_user_rules`,
 	"lacewing": `act_on_clients list_bans create_ban delete_ban list_user_access put_user_access get_user_access delete_user_access
-		list_access_groups change_access_groups list_group_memberships list_topic_grants test_login
+		list_access_groups change_access_groups list_group_memberships list_topic_grants test_login dry_run_access_rules
 		list_device_users add_device_user set_device_user_password delete_device_user delete_device_users
 		list_device_user_imports import_device_users get_device_user_import cancel_device_user_import`,
 }

@@ -1969,6 +1969,7 @@ paths:
     post:
       operationId: dry_run_access_rules
       x-required-role: operator
+      x-also-allowed: [provisioner]
       x-max-body: 9437184
       x-redact: false
       x-audit: never
@@ -1977,7 +1978,7 @@ paths:
       summary: Show who would lose access
       description: >-
         Checks the subscriptions of all sessions, the wills of connected clients, and the topics that connected clients
-        have recently published to. Nothing is changed.
+        have recently published to. Nothing is changed. A provisioner can try only `user` and `groups`, and gets the counts without `items`.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/AccessDryRunRequest'}}}
@@ -5339,7 +5340,7 @@ components:
       required: [username]
       additionalProperties: false
       properties:
-        username: {type: string, minLength: 1, description: 'Any verified username, whichever plugin checks it. It needs no device user.'}
+        username: {type: string, minLength: 1, description: 'Any verified username, whichever plugin checks it. It needs no device user. It cannot have control characters, or spaces at its ends.'}
         until: {type: string, format: date-time, description: 'When the membership expires, which must be in the future. It is rounded down to a second. By default the membership never expires.'}
 
     GroupChange:

@@ -159,7 +159,7 @@ func (s *session) apiKeysAdd() *cobra.Command {
 				return fmt.Errorf("--expires %s is in the past, so the key would never work; a duration needs a unit, as in 90d", expires)
 			}
 			if at > 0 {
-				app.Expires = new(time.Unix(at, 0))
+				app.Expires = new(time.Unix(at, 0).UTC())
 			}
 		}
 		if secretFromInput {

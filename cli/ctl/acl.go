@@ -310,7 +310,7 @@ func (s *session) printLosses(cmd *cobra.Command, v lacewing.AccessDryRun) error
 	if v.Queued > 0 {
 		note(cmd, "warning: up to %s would not be delivered, and may be dropped", count(v.Queued, "queued message"))
 	}
-	if more := v.Subscriptions + v.Narrowed + v.Topics - len(v.Items); more > 0 {
+	if more := v.Subscriptions + v.Narrowed + v.Topics - len(v.Items); more > 0 && len(v.Items) > 0 { // a provisioner gets no rows
 		note(cmd, "%s not shown; use --limit", count(more, "row"))
 	}
 	return s.report(cmd, "dry run: %d of %s would lose access, to %s and %s for publishing; nothing was changed",

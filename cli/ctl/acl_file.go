@@ -17,6 +17,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // This file has acl user import and acl user export. Their file is a JSON array of lists and groups.
@@ -25,6 +27,7 @@ const (
 	maxListsFile = 256 << 20
 	// Limits on what one request of an import stores.
 	listsPerRequest, listBytesPerRequest, membersPerChange = 1000, 1 << 20, 5000
+	maxImportWarnings                                      = 10
 )
 
 // groupEntry is a group in the file.
@@ -109,9 +112,14 @@ func (s *session) aclUserImport(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", args[0], err)
 	}
-	changes, err := s.planGroupImport(cmd, groups)
-	if err != nil {
-		return err
+	var present storedGroups
+	if len(groups) > 0 {
+		if present, err = s.fetchStoredGroups(cmd); err != nil {
+			return err
+		}
+	}
+	if err := checkImport(lists, groups, present); err != nil {
+		return fmt.Errorf("%s: %w; nothing was changed", args[0], err)
 	}
 	var applied lacewing.UserAccessApplied
 	// A node that has finished a later request may not have finished an earlier one.
@@ -128,7 +136,7 @@ func (s *session) aclUserImport(cmd *cobra.Command, args []string) error {
 		collect(a.Value)
 		stored += len(batch)
 	}
-	for len(changes) > 0 {
+	for changes := planGroupImport(groups, present); len(changes) > 0; {
 		batch := takeBatch(changes, func(c lacewing.GroupChange) string { return c.Name })
 		a, err := s.changeGroups(cmd, batch)
 		if err != nil {
@@ -137,6 +145,7 @@ func (s *session) aclUserImport(cmd *cobra.Command, args []string) error {
 		collect(a)
 		changes = changes[len(batch):]
 	}
+	applied.Warnings = append(applied.Warnings, describeSharedRules(groups, present)...)
 	return s.reportLists(cmd, applied, nil, "stored the rules of "+countEntries(len(lists), len(groups)))
 }
 
@@ -160,45 +169,123 @@ func takeBatch[T any](items []T, nameOf func(T) string) []T {
 	return items
 }
 
-// planGroupImport returns the changes that give groups exactly the rules and members in the file. The members that must go are removed
-// first, so that they never get the new rules.
-func (s *session) planGroupImport(cmd *cobra.Command, groups []groupEntry) (changes []lacewing.GroupChange, _ error) {
-	if len(groups) == 0 {
-		return nil, nil
+// checkImport returns the first error for which a node would refuse a part of the file, so that the parts before it are not stored.
+func checkImport(lists []lacewing.UserAccess, groups []groupEntry, present storedGroups) error {
+	for _, l := range lists {
+		if err := accesslist.CheckList(&raftstore.AccessList{Username: l.Username, Rules: toAccessRules(l.Rules)}); err != nil {
+			return fmt.Errorf("%s: %w", accesslist.Describe(l.Username), err)
+		}
 	}
-	stored, err := s.fetchMembers(cmd)
-	if err != nil {
-		return nil, err
-	}
+	members := map[string][]lacewing.GroupMember{} // after the import
+	maps.Copy(members, present.members)
 	for _, g := range groups {
-		members := slices.DeleteFunc(g.Members, func(m lacewing.GroupMember) bool { return m.Until != nil && !m.Until.After(time.Now()) })
-		surplus := map[string]bool{}
-		for _, m := range stored[g.Group] {
-			surplus[m.Username] = true
+		change := raftstore.GroupChange{Name: g.Group, Rules: toAccessRules(g.Rules)}
+		for _, m := range g.Members {
+			if _, err := json.Marshal(m); err != nil { // the decoder accepts more time zones than the encoder
+				return fmt.Errorf("group %.256q: the membership of %.100q has an invalid time", g.Group, m.Username)
+			}
+			change.AddMembers = append(change.AddMembers, raftstore.Membership{Username: m.Username})
+		}
+		if err := accesslist.CheckGroupChange(change); err != nil {
+			return fmt.Errorf("group %.256q: %w", g.Group, err)
+		}
+		members[g.Group] = g.unexpiredMembers()
+	}
+	groupsOf := map[string]int{}
+	for _, ofGroup := range members {
+		for _, m := range ofGroup {
+			if groupsOf[m.Username]++; groupsOf[m.Username] > raftstore.MaxGroupsOfUser {
+				return fmt.Errorf("user %.100q would be a member of more than %d groups", m.Username, raftstore.MaxGroupsOfUser)
+			}
+		}
+	}
+	return nil
+}
+
+// toAccessRules converts rules. The result is not nil.
+func toAccessRules(rules lacewing.ListRules) []raftstore.AccessRule {
+	out := make([]raftstore.AccessRule, len(rules))
+	for i, r := range rules {
+		out[i] = accesslist.NewRule(r.Permission, r.Action, r.Topic)
+	}
+	return out
+}
+
+func (g groupEntry) unexpiredMembers() []lacewing.GroupMember {
+	now := time.Now().Unix()
+	return slices.DeleteFunc(slices.Clone(g.Members), func(m lacewing.GroupMember) bool { return m.Until != nil && m.Until.Unix() <= now })
+}
+
+// planGroupImport returns the changes that give groups exactly the rules and members in the file. A group changes in one step unless it has
+// too many members. The members that must go are then removed first, so that they never get the new rules.
+func planGroupImport(groups []groupEntry, present storedGroups) (changes []lacewing.GroupChange) {
+	for _, g := range groups {
+		members, isSurplus := g.unexpiredMembers(), map[string]bool{}
+		for _, m := range present.members[g.Group] {
+			isSurplus[m.Username] = true
 		}
 		for _, m := range members {
-			delete(surplus, m.Username)
+			delete(isSurplus, m.Username)
 		}
-		for usernames := range slices.Chunk(slices.Sorted(maps.Keys(surplus)), membersPerChange) {
-			changes = append(changes, lacewing.GroupChange{Name: g.Group, RemoveMembers: usernames})
+		surplus := slices.Sorted(maps.Keys(isSurplus))
+		for ; len(surplus) > membersPerChange; surplus = surplus[membersPerChange:] {
+			changes = append(changes, lacewing.GroupChange{Name: g.Group, RemoveMembers: surplus[:membersPerChange]})
 		}
 		first := min(len(members), membersPerChange)
-		changes = append(changes, lacewing.GroupChange{Name: g.Group, Rules: &g.Rules, AddMembers: members[:first]})
+		changes = append(changes, lacewing.GroupChange{Name: g.Group, Rules: &g.Rules, RemoveMembers: surplus, AddMembers: members[:first]})
 		for more := range slices.Chunk(members[first:], membersPerChange) {
 			changes = append(changes, lacewing.GroupChange{Name: g.Group, AddMembers: more})
 		}
 	}
-	return changes, nil
+	return changes
 }
 
-// fetchMembers returns the members of all groups.
-func (s *session) fetchMembers(cmd *cobra.Command) (map[string][]lacewing.GroupMember, error) {
-	all, err := fetchPages(s.membershipPages(cmd, "", ""))
-	byGroup := map[string][]lacewing.GroupMember{}
-	for _, m := range all {
-		byGroup[m.Group] = append(byGroup[m.Group], lacewing.GroupMember{Username: m.Username, Until: m.Until})
+// describeSharedRules warns of the groups that gain a rule from the file while a group outside it has the same rule. That is what an
+// export from before a sale does if the buyer's group is newer than the export.
+func describeSharedRules(groups []groupEntry, present storedGroups) (warnings []string) {
+	isInFile := map[string]bool{}
+	for _, g := range groups {
+		isInFile[g.Group] = true
 	}
-	return byGroup, err
+	had, keptBy := map[string]lacewing.ListRules{}, map[lacewing.ListRule]string{}
+	for _, g := range present.groups {
+		if isInFile[g.Name] {
+			had[g.Name] = g.Rules
+			continue
+		}
+		for _, r := range g.Rules {
+			keptBy[r] = g.Name
+		}
+	}
+	for _, g := range groups {
+		if i := slices.IndexFunc(g.Rules, func(r lacewing.ListRule) bool { return keptBy[r] != "" && !slices.Contains(had[g.Group], r) }); i >= 0 {
+			warnings = append(warnings, fmt.Sprintf("group %q gains a rule for %.100q, and group %q, which is not in the file, keeps the same rule; "+
+				"if only one of them should have it, use acl group remove-rules", g.Group, g.Rules[i].Topic, keptBy[g.Rules[i]]))
+		}
+	}
+	if more := len(warnings) - maxImportWarnings; more > 0 {
+		warnings = append(warnings[:maxImportWarnings], "the same applies to "+count(more, "more group"))
+	}
+	return warnings
+}
+
+// storedGroups are the groups of the cluster.
+type storedGroups struct {
+	groups  []lacewing.AccessGroup
+	members map[string][]lacewing.GroupMember // by group
+}
+
+func (s *session) fetchStoredGroups(cmd *cobra.Command) (storedGroups, error) {
+	groups, err := fetchPages(s.groupPages(cmd, ""))
+	if err != nil {
+		return storedGroups{}, err
+	}
+	memberships, err := fetchPages(s.membershipPages(cmd, "", ""))
+	members := map[string][]lacewing.GroupMember{}
+	for _, m := range memberships {
+		members[m.Group] = append(members[m.Group], lacewing.GroupMember{Username: m.Username, Until: m.Until})
+	}
+	return storedGroups{groups, members}, err
 }
 
 // fetchPages returns the rows of all pages of a function for printCursorPages.
@@ -217,11 +304,7 @@ func (s *session) aclUserExport(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	groups, err := fetchPages(s.groupPages(cmd, ""))
-	if err != nil {
-		return err
-	}
-	members, err := s.fetchMembers(cmd)
+	stored, err := s.fetchStoredGroups(cmd)
 	if err != nil {
 		return err
 	}
@@ -233,8 +316,8 @@ func (s *session) aclUserExport(cmd *cobra.Command, args []string) error {
 	for _, l := range lists {
 		add(l)
 	}
-	for _, g := range groups {
-		add(groupEntry{g.Name, g.Rules, append([]lacewing.GroupMember{}, members[g.Name]...)})
+	for _, g := range stored.groups {
+		add(groupEntry{g.Name, g.Rules, append([]lacewing.GroupMember{}, stored.members[g.Name]...)})
 	}
 	text := fmt.Appendf(nil, "[%s\n]\n", bytes.Join(lines, []byte(",")))
 	if toStandardOutput(args) {
@@ -244,5 +327,5 @@ func (s *session) aclUserExport(cmd *cobra.Command, args []string) error {
 	if err := saveFile(args[0], 0o644, io.NopCloser(bytes.NewReader(text))); err != nil {
 		return err
 	}
-	return s.report(cmd, "exported the rules of %s to %s", countEntries(len(lists), len(groups)), args[0])
+	return s.report(cmd, "exported the rules of %s to %s", countEntries(len(lists), len(stored.groups)), args[0])
 }

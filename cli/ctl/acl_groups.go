@@ -98,7 +98,7 @@ func (s *session) aclGroupJoin() *cobra.Command {
 			if err != nil {
 				return groupPlan{}, fmt.Errorf("--until: %w", err)
 			}
-			member.Until = new(time.Unix(at, 0))
+			member.Until = new(time.Unix(at, 0).UTC())
 			expiry = " until " + formatUntil(member.Until)
 		}
 		change := lacewing.GroupChange{AddMembers: []lacewing.GroupMember{member}}
@@ -112,7 +112,7 @@ func formatUntil(until *time.Time) string {
 	if until == nil {
 		return "never"
 	}
-	return until.Local().Format(time.DateTime)
+	return until.Local().Format(time.RFC3339)
 }
 
 // planMove plans acl group move. The node refuses the request if another one has removed any of the rules meanwhile.

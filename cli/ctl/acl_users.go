@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -50,26 +51,38 @@ func (s *session) listCommands() []*cobra.Command {
 // noRetain is the word before the topic of a rule that excludes retained messages.
 const noRetain = "no-retain"
 
+// isNoRetain reports whether a word is noRetain in any spelling. Another spelling must not become a part of the topic.
+func isNoRetain(word string) bool {
+	return slices.Contains([]string{noRetain, "no_retain", "noretain"}, strings.ToLower(word))
+}
+
 // parseListRules parses arguments such as "allow publish dev/${username}/#". The node checks the topics.
 func parseListRules(args []string) (lacewing.ListRules, error) {
 	rules := lacewing.ListRules{}
 	for _, arg := range args {
+		if strings.ContainsFunc(arg, unicode.IsControl) {
+			return nil, fmt.Errorf("%q is not a rule: it has a control character", arg)
+		}
 		var r lacewing.ListRule
 		var rest string
+		var excludesRetained bool
 		r.Permission, rest, _ = strings.Cut(strings.TrimLeft(arg, " "), " ")
 		r.Action, r.Topic, _ = strings.Cut(strings.TrimLeft(rest, " "), " ")
+		r.Action, excludesRetained = strings.CutSuffix(r.Action, accesslist.NoRetain)
 		r.Topic = strings.TrimLeft(r.Topic, " ")
-		isAction := slices.Contains([]string{"publish", "subscribe", "all"}, r.Action)
-		if word, rest, _ := strings.Cut(r.Topic, " "); word == noRetain {
-			if r.Permission == "deny" || r.Action == "subscribe" {
-				return nil, fmt.Errorf("%q is not a rule: only a rule that allows publishing can have %s", arg, noRetain)
-			}
-			r.Topic, r.Action = strings.TrimLeft(rest, " "), r.Action+accesslist.NoRetain
-		} else if strings.HasSuffix(r.Topic, " "+noRetain) { // it would become a part of the topic
-			r.Topic = ""
+		if word, rest, _ := strings.Cut(r.Topic, " "); isNoRetain(word) {
+			r.Topic, excludesRetained = strings.TrimLeft(rest, " "), true
 		}
-		if r.Permission != "allow" && r.Permission != "deny" || !isAction || r.Topic == "" {
+		words := strings.Fields(r.Topic)
+		isTopic := len(words) == 1 || len(words) > 1 && !isNoRetain(words[len(words)-1])
+		isAction := slices.Contains([]string{"publish", "subscribe", "all"}, r.Action)
+		switch {
+		case r.Permission != "allow" && r.Permission != "deny" || !isAction || !isTopic:
 			return nil, fmt.Errorf("%q is not a rule; write each rule in quotes as 'allow|deny publish|subscribe|all [no-retain] TOPIC'", arg)
+		case excludesRetained && (r.Permission == "deny" || r.Action == "subscribe"):
+			return nil, fmt.Errorf("%q is not a rule: only a rule that allows publishing can have %s", arg, noRetain)
+		case excludesRetained:
+			r.Action += accesslist.NoRetain
 		}
 		rules = append(rules, r)
 	}
@@ -113,6 +126,9 @@ func (s *session) aclUserList() *cobra.Command {
 		p := s.table(cmd, "no user has access rules", "USER", "RULES")
 		if len(args) > 0 {
 			p = s.table(cmd, "no users match", "USER", "RULES")
+		}
+		if some, _, _ := s.membershipPages(cmd, "", "")(nil, 1); len(some) > 0 { // it is only a hint
+			note(cmd, "a member also has the rules of its groups; to list them, run: lacewing ctl acl group members")
 		}
 		return printCursorPages(p, limit, s.listPages(cmd, strings.Join(args, "")), func(l lacewing.UserAccess) error { return p.row(l, l.Username, len(l.Rules)) })
 	}), &limit)

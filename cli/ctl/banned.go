@@ -33,8 +33,8 @@ func (s *session) bannedCommand() *cobra.Command {
 				return fmt.Errorf("--until %s is in the past, so the ban would have no effect", until)
 			}
 			if at > 0 {
-				ban.Until = new(time.Unix(at, 0))
-				expiry = "; the ban expires at " + ban.Until.Format(time.DateTime)
+				ban.Until = new(time.Unix(at, 0).UTC())
+				expiry = "; the ban expires at " + ban.Until.Local().Format(time.DateTime)
 			}
 		}
 		a, err := apiclient.Fetch[lacewing.BanApplied](s.Lacewing.CreateBan(cmd.Context(), ban))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -15,6 +16,9 @@ import (
 func parseDuration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
+	}
+	if strings.Contains(strings.ReplaceAll(text, "MS", ""), "M") { // the configuration file would take it for minutes
+		return 0, fmt.Errorf("%q is ambiguous; write minutes as in 6m, and months as in 180d", text)
 	}
 	return config.ParseDuration(text)
 }
@@ -61,7 +65,17 @@ func (v *secondsValue) Set(text string) error {
 }
 
 // parseExpiry converts a Unix time, a local date with an optional time, or a duration from now to a Unix time.
+// The API can express the result in UTC.
 func parseExpiry(text string) (int64, error) {
+	const firstSecond, lastSecond = -62167219200, 253402300799
+	at, err := parseUnixTime(text)
+	if at < firstSecond || at > lastSecond {
+		return 0, fmt.Errorf("%q is not within the years 0 to 9999; give a Unix time in seconds, not in milliseconds", text)
+	}
+	return at, err
+}
+
+func parseUnixTime(text string) (int64, error) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return n, nil
 	}

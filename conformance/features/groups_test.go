@@ -2,9 +2,11 @@ package features
 
 import (
 	"encoding/json"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -74,7 +76,7 @@ func TestProvisionerManagesAndTestsGroups(t *testing.T) {
 	_, created, _ := strings.Cut(b.callAs("admin", "POST", "lacewing/v1/api_keys", `{"id": "shop", "roles": ["backend", "provisioner"], "topics": ["hp/#"]}`), ": ")
 	var key struct{ Secret string }
 	testkit.Must(t, json.Unmarshal([]byte(created), &key))
-	const test, ann = "lacewing/v1/auth/test", `{"client_id": "app", "username": "ann", `
+	const test, dryRun, ann = "lacewing/v1/auth/test", "lacewing/v1/acl/dry_run", `{"client_id": "app", "username": "ann", `
 	for _, c := range [][4]string{
 		{"POST", "lacewing/v1/device_users", `{"name": "ann", "password": "1"}`, "status 204"},
 		{"PATCH", groupsPath, `{"items": [{"name": "g", "rules": [` + noRetainRule + `], "add_members": [{"username": "ann"}]}]}`, "status 200"},
@@ -85,6 +87,8 @@ func TestProvisionerManagesAndTestsGroups(t *testing.T) {
 		{"POST", test, `{"client_id": "app", "topic": "hp/1/cmd"}`, "status 400"},
 		{"GET", "lacewing/v1/acl/grants?topic=hp/1/cmd", "", `"username":"ann"`},
 		{"GET", "lacewing/v1/acl/grants?topic=%23", "", "status 403"},
+		{"POST", dryRun, `{"text": "{deny, all}."}`, "status 403"},
+		{"POST", dryRun, `{"all_clients": {"rules": []}}`, "status 403"},
 	} {
 		if got := b.callWith("shop", key.Secret, c[0], c[1], c[2]); !strings.Contains(got, c[3]) {
 			t.Errorf("%q: got %s", c, got)
@@ -97,6 +101,12 @@ func TestProvisionerManagesAndTestsGroups(t *testing.T) {
 		t.Error("a wide filter was granted")
 	}
 	b.wantResponse("GET", "lacewing/v1/events?client_id=app", "", "turn on acl_wide_filters")
+
+	testkit.Must(t, c.Subscribe("hp/1/cmd", 0))
+	got := b.callWith("shop", key.Secret, "POST", dryRun, `{"groups": [{"name": "g", "delete": true}]}`)
+	if !strings.Contains(got, `"clients":1`) || !strings.Contains(got, `"items":[]`) {
+		t.Errorf("a dry run must count the clients for a provisioner, and name none: got %s", got)
+	}
 
 	b.wantResponse("DELETE", "v4/auth_username/ann", "", "status 200")
 	b.wantResponse("POST", "lacewing/v1/device_users", `{"name": "ann", "password": "1"}`, "status 204")
@@ -127,4 +137,119 @@ func TestExportAndImportOfGroups(t *testing.T) {
 	run(t, b, "no-retain", "acl", "group", "show", "g")
 	run(t, b, "no memberships", "acl", "group", "members", "--member", "eve")
 	run(t, b, "2099-01-01T00:00:00Z", "--json", "acl", "group", "members", "g")
+}
+
+func TestFailedImportChangesNothing(t *testing.T) {
+	t.Parallel()
+	b, file := nodetest.Start(t), filepath.Join(t.TempDir(), "lists.json")
+	run(t, b, "stored 1 rule", "acl", "group", "set", "g", "allow subscribe hp/1/state")
+	run(t, b, "ann is a member", "acl", "group", "join", "ann", "g")
+	before := ctlOutput(t, b, "acl", "user", "export")
+	repeat := func(n int, format string) string {
+		var all []string
+		for i := range n {
+			all = append(all, fmt.Sprintf(format, i))
+		}
+		return strings.Join(all, ",")
+	}
+	const badRule = `{"permission": "allow", "action": "subscribe", "topic": "hp/#/x"}`
+	for _, c := range []struct{ entries, want string }{
+		{`{"group": "g", "rules": [` + badRule + `], "members": [{"username": "u9"}]}`, "not a valid topic filter"},
+		{`{"group": "g", "rules": [{"permission": "deny", "action": "all", "topic": "a"}], "members": []}`, "only allow rules"},
+		{`{"group": "g", "rules": [], "members": [{"username": "u9"}, {"username": "u9"}]}`, "appears twice"},
+		{`{"group": "g", "rules": [], "members": [{"username": "u9\r"}]}`, "control characters"},
+		{`{"group": "g", "rules": [], "members": [` + repeat(5000, `{"username": "u%d"}`) + `, {}]}`, "is empty"},
+		{`{"group": "g", "rules": [` + repeat(101, `{"permission": "allow", "action": "all", "topic": "%d"}`) + `], "members": []}`, "at most 100 rules"},
+		{repeat(1000, `{"group": "g%d", "rules": [], "members": [{"username": "ann"}]}`), "more than 1000 groups"},
+		{repeat(1000, `{"username": "u%d", "rules": []}`) + `, {"username": "last", "rules": [` + badRule + `]}`, "not a valid topic filter"},
+	} {
+		testkit.WriteFile(t, file, []byte(`[{"username": "pump", "rules": [`+noRetainRule+`]}, `+c.entries+`]`))
+		if got := ctlOutput(t, b, "acl", "user", "import", file); !strings.Contains(got, c.want) || !strings.Contains(got, "nothing was changed") {
+			t.Errorf("%.100s: got %.300q, want %q", c.entries, got, c.want)
+		}
+		if after := ctlOutput(t, b, "acl", "user", "export"); after != before {
+			t.Fatalf("%.100s: the export has changed from %s to %.500s", c.entries, before, after)
+		}
+	}
+}
+
+func TestImportWarnsOfASecondOwner(t *testing.T) {
+	t.Parallel()
+	b, file := nodetest.Start(t), filepath.Join(t.TempDir(), "lists.json")
+	run(t, b, "stored 1 rule", "acl", "group", "set", "seller", "allow subscribe hp/1/state")
+	run(t, b, "1 group", "acl", "user", "export", file)
+	run(t, b, "stored 0 rules", "acl", "group", "set", "buyer")
+	run(t, b, "moved 1 rule", "acl", "group", "move", "seller", "buyer", "hp/1/#")
+	run(t, b, `group "seller" gains a rule for "hp/1/state", and group "buyer", which is not in the file, keeps`, "acl", "user", "import", file)
+	if got := ctlOutput(t, b, "acl", "user", "import", file); strings.Contains(got, "warning") {
+		t.Errorf("an import that changes nothing: got %q", got)
+	}
+}
+
+func TestDistantTimesBreakNoListing(t *testing.T) {
+	b := start(t)
+	const distant, shown = `"9999-12-31T23:59:59-05:00"`, `"9999-12-31T23:59:59Z"`
+	b.wantResponse("PATCH", groupsPath, `{"items": [{"name": "g", "rules": [`+noRetainRule+`], "add_members": [{"username": "ann", "until": `+distant+`}]}]}`, "status 200")
+	b.wantResponse("POST", "lacewing/v1/bans", `{"type": "username", "value": "eve", "until": `+distant+`}`, "status 200")
+	b.wantResponse("POST", "lacewing/v1/api_keys", `{"id": "k", "roles": ["viewer"], "expires": `+distant+`}`, "status 20")
+	for _, path := range []string{"acl/memberships", "acl/grants?topic=hp/1/cmd", "bans", "api_keys"} {
+		b.wantResponse("GET", "lacewing/v1/"+path, "", "status 200", shown)
+	}
+	b.wantResponse("GET", "lacewing/v1/audit", "", "status 200")
+}
+
+func TestMistakesInGroupCommands(t *testing.T) {
+	t.Parallel()
+	b := nodetest.Start(t)
+	run(t, b, "stored 0 rules", "acl", "group", "set", "g")
+	for _, command := range [][]string{{"acl", "group", "join", "ann", "g", "--until"}, {"banned", "add", "username", "eve", "--until"}, {"apikeys", "add", "k", "--expires"}} {
+		run(t, b, "not in milliseconds", append(command, "1900000000000")...)
+		run(t, b, "not a valid time", append(command, "6M")...)
+	}
+	for _, name := range []string{"u5\r", "u5 ", "\ufeffu5"} {
+		run(t, b, "control characters", "acl", "group", "join", name, "g")
+	}
+	run(t, b, "control character", "acl", "group", "set", "g", "allow publish hp/x\r")
+	run(t, b, "no memberships", "acl", "group", "members")
+	for _, action := range []string{"publish no_retain", "publish noretain", "publish No-Retain", "publish_no_retain"} {
+		run(t, b, "stored 1 rule", "acl", "group", "set", "g", "allow "+action+" hp/x")
+		run(t, b, `"publish_no_retain"`, "--json", "acl", "group", "show", "g")
+	}
+	run(t, b, "is not a rule", "acl", "group", "set", "g", "allow publish hp/x no_retain")
+
+	until := time.Date(2099, 1, 1, 0, 0, 0, 0, time.UTC)
+	withZone := until.Local().Format(time.RFC3339)
+	run(t, b, withZone, "acl", "group", "join", "ann", "g", "--until", until.Format(time.RFC3339))
+	run(t, b, withZone, "acl", "group", "members")
+	run(t, b, "was to expire at 2099-01-01T00:00:00Z, and is permanent now", "acl", "group", "join", "ann", "g")
+	run(t, b, "was permanent, and expires now", "acl", "group", "join", "ann", "g", "--until", "7d")
+	run(t, b, "also has the rules of its groups", "acl", "user", "list")
+}
+
+func TestWarningsAboutMembersAndMoves(t *testing.T) {
+	b := start(t, "plugins.loaded=dashboard,auth_username")
+	wantWarning := func(items, warning string, want bool) {
+		t.Helper()
+		if got := b.callAs("admin", "PATCH", groupsPath, `{"items": [`+items+`]}`); !strings.Contains(got, "status 200") || strings.Contains(got, warning) != want {
+			t.Errorf("%s: got %s; want the warning %q: %t", items, got, warning, want)
+		}
+	}
+	move := func(from, to string) string {
+		return fmt.Sprintf(`{"name": %q, "remove_rules": [%s]}, {"name": %q, "add_rules": [%[2]s]}`, from, noRetainRule, to)
+	}
+	b.wantResponse("POST", "lacewing/v1/device_users", `{"name": "ann", "password": "1"}`, "status 204")
+	wantWarning(`{"name": "seller", "rules": [`+noRetainRule+`], "add_members": [{"username": "ann"}]}`, "no device user", false)
+	wantWarning(`{"name": "buyer", "rules": [], "add_members": [{"username": "bbo"}]}`, `no device user for user \"bbo\"`, true)
+	wantWarning(`{"name": "support", "rules": [{"permission": "allow", "action": "subscribe", "topic": "hp/#"}], "add_members": [{"username": "ann"}]}`, "keeps", false)
+	wantWarning(move("seller", "buyer"), `user \"ann\" keeps access to \"hp/1/cmd\" through group \"support\"`, true)
+	wantWarning(move("buyer", "seller"), "keeps", false)
+
+	const withCR = `{"permission": "allow", "action": "all", "topic": "hp/x\r"}`
+	b.wantResponse("PATCH", groupsPath, `{"items": [{"name": "buyer", "add_rules": [`+withCR+`]}]}`, "status 400", "control character")
+	b.wantResponse("PUT", "lacewing/v1/acl/users", `{"items": [{"username": "ann", "rules": [`+withCR+`]}]}`, "status 200", "control character")
+
+	open := start(t, "plugins.loaded=dashboard") // no built-in login says who exists
+	if got := open.callAs("admin", "PATCH", groupsPath, `{"items": [{"name": "g", "rules": [], "add_members": [{"username": "bob"}]}]}`); strings.Contains(got, "device user") {
+		t.Errorf("without auth_username: got %s", got)
+	}
 }

@@ -15,7 +15,7 @@ import (
 // This file answers questions about the rules of all users. It decides no request.
 
 const (
-	// maxOverrides limits the warnings about overridden deny rules.
+	// maxOverrides limits the warnings about overridden deny rules, and about members that keep access.
 	maxOverrides = 3
 	// maxComparisons bounds the search for those rules, whose cost is the product of the deny rules and the lists.
 	maxComparisons = 2_000_000
@@ -156,6 +156,59 @@ func (c Chain) Shadow(username string, g *raftstore.Group) string {
 		}
 	}
 	return ""
+}
+
+// KeptAccess describes the first members of a group that can still use the topic of a rule that the group has lost, through their own lists
+// or any group. The search ends after maxComparisons, and then says so.
+func (c Chain) KeptAccess(group string, lost []raftstore.AccessRule) (warnings []string) {
+	now, left := c.Now.Unix(), maxComparisons
+	// findSource names what grants a client an action on a part of a filter, or returns "".
+	findSource := func(client *engine.ClientInfo, action engine.Action, filter string) (source string) {
+		grants := func(rules *acl.Rules) ([]int, bool) {
+			left -= 1 + rules.Len()
+			return c.Style.forTopic(rules, filter).Grants(client, action, filter)
+		}
+		if own := c.ownRules(client.Username); own != nil {
+			if indexes, isClosed := grants(own); len(indexes) > 0 {
+				return "its own list"
+			} else if isClosed {
+				return ""
+			}
+		}
+		c.eachGroupOf(client.Username, func(g *raftstore.Group) bool {
+			if indexes, _ := grants(compiledGroup(g)); len(indexes) > 0 {
+				source = DescribeGroup(g.Name)
+			}
+			return source == ""
+		})
+		return source
+	}
+	describe := func(client *engine.ClientInfo) string {
+		for _, r := range lost {
+			for _, action := range []engine.Action{engine.ActionPublish, engine.ActionSubscribe} {
+				if r.Action != "all" && r.Action != action.String() {
+					continue
+				}
+				if source := findSource(client, action, strings.TrimPrefix(r.Topic, "eq ")); source != "" {
+					return fmt.Sprintf("user %.100q keeps access to %.200q through %s", client.Username, r.Topic, source)
+				}
+			}
+		}
+		return ""
+	}
+	c.View.EachMembership(group, raftstore.Membership{}, func(m raftstore.Membership) bool {
+		if left <= 0 || len(warnings) == maxOverrides {
+			warnings = append(warnings, "more members of "+DescribeGroup(group)+" may keep access; to list them, run: lacewing ctl acl who TOPIC")
+			return false
+		}
+		if !m.HasExpired(now) {
+			if warning := describe(c.userClient(m.Username)); warning != "" {
+				warnings = append(warnings, warning)
+			}
+		}
+		return true
+	})
+	return warnings
 }
 
 // Overrides describes the first deny rules in common that the list of a user or a group overrides, because those are checked first. A rule

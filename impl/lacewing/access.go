@@ -83,7 +83,7 @@ func (h *handlers) ListBans(_ context.Context, r api.ListBansRequestObject) (api
 	return api.ListBans200JSONResponse{Total: total, Next: next, Items: conv.Map(bans, func(b access.Ban) api.ActiveBan {
 		return api.ActiveBan{
 			Type: b.As, Value: b.Who, Reason: b.Reason, Description: b.Desc, By: b.By, Disconnect: b.Disconnect,
-			At: optionalTime(b.At), Until: optionalTime(b.Until),
+			At: conv.OptionalTime(b.At), Until: conv.OptionalTime(b.Until),
 		}
 	})}, err
 }

@@ -2,7 +2,6 @@ package lacewing
 
 import (
 	"context"
-	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -43,7 +42,7 @@ func (h *handlers) ListApiKeys(ctx context.Context, _ api.ListApiKeysRequestObje
 	out := api.ListApiKeys200JSONResponse{Items: []api.ApiKey{}, RolesSupported: h.admin.Accounts.SupportsRoles()}
 	for _, k := range keys {
 		out.Items = append(out.Items, api.ApiKey{
-			Id: k.ID, Name: k.Name, Description: k.Desc, Enabled: k.Status, Expires: optionalTime(k.Expired),
+			Id: k.ID, Name: k.Name, Description: k.Desc, Enabled: k.Status, Expires: conv.OptionalTime(k.Expired),
 			Role: api.Role(k.Role), Roles: convertRoles[api.Role](k.AllRoles()), Topics: k.Topics,
 		})
 	}
@@ -55,17 +54,6 @@ func convertRoles[To, From ~string](roles []From) (out []To) {
 		out = append(out, To(r))
 	}
 	return out
-}
-
-// lastSecond is the end of the year 9999. REST API v3 accepts later expiry times, which RFC 3339 cannot express.
-const lastSecond = 253402300799
-
-// optionalTime converts Unix seconds, where 0 means that there is no such time.
-func optionalTime(seconds int64) *time.Time {
-	if seconds == 0 {
-		return nil
-	}
-	return new(time.Unix(min(seconds, lastSecond), 0).UTC())
 }
 
 // CreateApiKey implements create_api_key.

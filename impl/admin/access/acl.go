@@ -14,6 +14,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -247,12 +248,16 @@ func (s *Service) AccessRuleVersion(number int) (api.AccessRuleVersion, error) {
 	return out, err
 }
 
-// DryRunAccessRules reports what the clients of all nodes would lose under other rules. Errors: BadParam,
+// DryRunAccessRules reports what the clients of all nodes would lose under other rules. Errors: BadParam, Forbidden,
 // *[MissingError].
 func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunRequest) (out api.AccessDryRun, err error) {
 	q := dryRun{Limit: 100}
 	if r.Limit != nil {
 		q.Limit = *r.Limit
+	}
+	isProvisioner := caller.Of(ctx).Role == caller.Provisioner
+	if isProvisioner { // the role cannot list clients or their topics
+		q.Limit = 0
 	}
 	given := 0
 	for _, is := range []bool{r.Text != nil, r.Version != nil, r.User != nil, r.AllClients != nil, r.Groups != nil} {
@@ -264,6 +269,8 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 	switch {
 	case given != 1:
 		return out, admin.Fail(admin.BadParam, "give either text or version, the rules of one list as user or all_clients, or groups")
+	case isProvisioner && r.Groups == nil && r.User == nil:
+		return out, admin.Fail(admin.Forbidden, "the role provisioner can try only the rules of a user, or a change of groups")
 	case r.Groups != nil:
 	case r.User != nil:
 		list = r.User
@@ -309,5 +316,8 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 	}
 	slices.SortStableFunc(out.Items, func(a, b api.AccessLoss) int { return cmp.Compare(a.ClientId, b.ClientId) })
 	out.Items = out.Items[:min(len(out.Items), q.Limit)]
+	if isProvisioner && out.Clients > 0 {
+		out.Warnings = append(out.Warnings, "the role provisioner sees how many clients would lose access, but not which")
+	}
 	return out, nil
 }

@@ -12,6 +12,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 )
 
 // Grants returns the page after cursor of the rules that allow some topic of a filter, with the users that they apply to. action is
@@ -36,7 +37,7 @@ func (s Groups) Grants(ctx context.Context, filter, action, cursor string, limit
 		add := func(g accesslist.Grant) {
 			if out.Total++; out.Total > int(skip) && len(out.Items) < limit {
 				out.Items = append(out.Items, api.TopicGrant{
-					Action: a.String(), Source: string(g.Source), Username: g.Username, Group: g.Group, Until: untilToAPI(g.Membership), Rule: g.Rule,
+					Action: a.String(), Source: string(g.Source), Username: g.Username, Group: g.Group, Until: conv.OptionalTime(g.Until), Rule: g.Rule,
 				})
 			}
 		}

@@ -1,16 +1,13 @@
 package access
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
@@ -27,9 +24,6 @@ type groupDryRun struct {
 	Changes []raftstore.GroupChange
 	Limit   int
 }
-
-// maxGroupWarnings limits the warnings about one request, which can have many thousands of members.
-const maxGroupWarnings = 10
 
 // Groups manages the access groups, and reports who may use a topic. It is safe for concurrent use.
 type Groups struct {
@@ -99,7 +93,7 @@ func (s Groups) Memberships(group, username, cursor string, limit int) (api.Grou
 		switch {
 		case m.HasExpired(now):
 		case len(out.Items) < limit:
-			out.Items = append(out.Items, api.GroupMembership{Group: m.Group, Username: m.Username, Until: untilToAPI(m)})
+			out.Items = append(out.Items, api.GroupMembership{Group: m.Group, Username: m.Username, Until: conv.OptionalTime(m.Until)})
 		default:
 			last := out.Items[limit-1]
 			out.Next = base64.RawURLEncoding.EncodeToString([]byte(last.Group + "\x00" + last.Username))
@@ -120,13 +114,6 @@ func (s Groups) Memberships(group, username, cursor string, limit int) (api.Grou
 		}
 	}
 	return out, nil
-}
-
-func untilToAPI(m raftstore.Membership) *time.Time {
-	if m.Until == 0 {
-		return nil
-	}
-	return new(time.Unix(m.Until, 0).UTC())
 }
 
 // Change applies all of the changes or none, and waits until the nodes enforce them. Errors: BadParam, *[admin.MissingError], Quota,
@@ -168,13 +155,12 @@ func (s Groups) parseChanges(items []api.GroupChange) (changes []raftstore.Group
 			return nil, fail("it appears twice; combine its changes")
 		}
 		seen[item.Name] = true
-		c := raftstore.GroupChange{Name: item.Name, Delete: item.Delete, RemoveMembers: item.RemoveMembers}
-		var errs [4]error
-		if item.Rules != nil {
-			c.Rules, errs[0] = parseListRules(*item.Rules)
+		c := raftstore.GroupChange{
+			Name: item.Name, Delete: item.Delete, RemoveRules: rulesFromAPI(item.RemoveRules), AddRules: rulesFromAPI(item.AddRules), RemoveMembers: item.RemoveMembers,
 		}
-		c.RemoveRules, errs[1] = parseListRules(item.RemoveRules)
-		c.AddRules, errs[2] = parseListRules(item.AddRules)
+		if item.Rules != nil {
+			c.Rules = rulesFromAPI(*item.Rules)
+		}
 		for _, m := range item.AddMembers {
 			member := raftstore.Membership{Username: m.Username}
 			if m.Until != nil {
@@ -185,60 +171,12 @@ func (s Groups) parseChanges(items []api.GroupChange) (changes []raftstore.Group
 			}
 			c.AddMembers = append(c.AddMembers, member)
 		}
-		errs[3] = admin.FeatureError(raftstore.CheckGroupChange(c))
-		if err := cmp.Or(errs[:]...); err != nil {
+		if err := admin.FeatureError(accesslist.CheckGroupChange(c)); err != nil {
 			return nil, fail("%v", err)
 		}
 		changes = append(changes, c)
 	}
 	return changes, nil
-}
-
-// describeSurprises returns warnings about what the author of changes may not expect. after is the view with them. The result is never nil.
-func (s Groups) describeSurprises(before accesslist.Chain, after raftstore.View, changes []raftstore.GroupChange) []string {
-	if before.Disabled {
-		return []string{ListsKey + " is off, so groups do not apply"}
-	}
-	warnings, chain := []string{}, before
-	chain.View = after
-	warn := func(text string) {
-		if text != "" && len(warnings) < maxGroupWarnings {
-			warnings = append(warnings, text)
-		}
-	}
-	var unconfined []string // the new members that no rule has confined so far
-	for _, c := range changes {
-		for _, warning := range topicWarnings(slices.Concat(c.Rules, c.AddRules)) {
-			warn(accesslist.DescribeGroup(c.Name) + ": " + warning)
-		}
-		for _, username := range c.RemoveMembers {
-			if !slices.ContainsFunc(before.View.MembershipsOf(username), func(m raftstore.Membership) bool { return m.Group == c.Name }) {
-				warn(fmt.Sprintf("user %.100q was not a member of %s", username, accesslist.DescribeGroup(c.Name)))
-			}
-		}
-		g := after.Group(c.Name)
-		for _, m := range c.AddMembers {
-			if g != nil && len(warnings) < maxGroupWarnings {
-				warn(chain.Shadow(m.Username, g))
-			}
-			if !before.Confines(&engine.ClientInfo{Username: m.Username, HasUsername: true}) {
-				unconfined = append(unconfined, m.Username)
-			}
-		}
-	}
-	slices.Sort(unconfined)
-	unconfined = slices.Compact(unconfined)
-	if len(unconfined) == 0 || deniesUnmatched(s.cluster, s.enforcer) || chain.Next.DecidesEverything() {
-		return warnings
-	}
-	who := fmt.Sprintf("user %.100q", unconfined[0])
-	if len(unconfined) > 1 {
-		who += fmt.Sprintf(" and %d more", len(unconfined)-1)
-	}
-	if !keepsConfinement(s.cluster) {
-		return append(warnings, fmt.Sprintf("%s is allow, so %s may use every topic that no rule denies, with or without a group", config.NoMatchKey, who))
-	}
-	return append(warnings, "joining confines "+who+": what no rule allows is denied from now on, also after the membership ends")
 }
 
 // auditGroups describes changes for the audit log, with the rules that they replace or delete.

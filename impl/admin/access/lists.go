@@ -60,11 +60,9 @@ func ruleFromAPI(r api.ListRule) raftstore.AccessRule {
 	return accesslist.NewRule(r.Permission, r.Action, r.Topic)
 }
 
-// parseListRules converts and checks the rules of a list or a group. The result is not nil.
-func parseListRules(rules api.ListRules) ([]raftstore.AccessRule, error) {
-	stored := append([]raftstore.AccessRule{}, conv.Map(rules, ruleFromAPI)...)
-	_, err := accesslist.Compile(stored)
-	return stored, err
+// rulesFromAPI converts the rules of a list or a group. The result is not nil.
+func rulesFromAPI(rules api.ListRules) []raftstore.AccessRule {
+	return append([]raftstore.AccessRule{}, conv.Map(rules, ruleFromAPI)...)
 }
 
 // KeepCondition returns a rule for the list of a user. If it allows publishing to a topic for which the stored list excludes retained messages,
@@ -102,11 +100,7 @@ func listFromAPI(l api.UserAccess) *raftstore.AccessList {
 
 // checkList returns a BadParam error if a list is invalid.
 func checkList(l api.UserAccess) error {
-	err := admin.FeatureError(raftstore.CheckAccessList(listFromAPI(l)))
-	if err == nil {
-		_, err = parseListRules(l.Rules)
-	}
-	if err != nil {
+	if err := admin.FeatureError(accesslist.CheckList(listFromAPI(l))); err != nil {
 		return admin.Fail(admin.BadParam, accesslist.Describe(l.Username)+": "+err.Error())
 	}
 	return nil
@@ -409,6 +403,9 @@ func topicWarnings(rules []raftstore.AccessRule) []string {
 	for _, r := range rules {
 		if warning := acl.TopicWarning(strings.TrimPrefix(r.Topic, "eq ")); warning != "" {
 			return []string{warning}
+		}
+		if accesslist.HasStrayCharacters(r.Topic) {
+			return []string{fmt.Sprintf("%.100q has a control character, a byte order mark or a space at an end, and matches only topics that have it too", r.Topic)}
 		}
 	}
 	return []string{}

@@ -1,6 +1,8 @@
 // Package conv converts to and from the optional fields and lists of the generated API types.
 package conv
 
+import "time"
+
 // Deref returns the value of an optional field, or the zero value.
 func Deref[T any](p *T) (zero T) { return Or(p, zero) }
 
@@ -35,4 +37,16 @@ func NonNil[T any](s []T) []T {
 		return []T{}
 	}
 	return s
+}
+
+// The first and the last Unix second that RFC 3339 can express in UTC.
+const firstSecond, lastSecond = -62167219200, 253402300799
+
+// OptionalTime converts stored Unix seconds, where 0 means that there is no such time. A time that RFC 3339 cannot express becomes the
+// nearest one that it can, because it would make the whole response fail.
+func OptionalTime(seconds int64) *time.Time {
+	if seconds == 0 {
+		return nil
+	}
+	return new(time.Unix(min(max(seconds, firstSecond), lastSecond), 0).UTC())
 }

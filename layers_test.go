@@ -40,7 +40,8 @@ var layers = []struct {
 // exceptions lists the allowed imports that do not go to a lower layer. "x/..." matches
 // the packages below x.
 var exceptions = map[string][]string{
-	"cli/ctl":                     {"cli/ctl/apiclient", "cli/ctl/manifest"},
+	"cli/ctl":                     {"cli/ctl/apiclient", "cli/ctl/devcluster", "cli/ctl/manifest"},
+	"cli/ctl/devcluster":          {"cli/ctl/apiclient"},
 	"":                            {"cli"},
 	"cli/ctl/apiclient":           {"cli/migrate/emq", "cli/migrate/mosquitto"}, // it finds a node that has started from their files
 	"cli/ctl/manifest":            {"cli/ctl/apiclient"},

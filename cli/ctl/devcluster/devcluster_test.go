@@ -1,4 +1,4 @@
-package ctl
+package devcluster
 
 import (
 	"fmt"
@@ -11,17 +11,17 @@ import (
 
 // A port that is taken is named before anything is started.
 func TestDevPortTaken(t *testing.T) {
-	l, err := net.Listen("tcp", devHost+":0")
+	l, err := net.Listen("tcp", Host+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	saved := devPorts
-	defer func() { devPorts = saved }()
-	devPorts[devMQTT].first = l.Addr().(*net.TCPAddr).Port
-	d := &devCluster{dir: t.TempDir()}
+	saved := portKinds
+	defer func() { portKinds = saved }()
+	portKinds[mqttKind].first = l.Addr().(*net.TCPAddr).Port
+	d := &cluster{dir: t.TempDir()}
 	err = d.prepare(3, false, nil)
-	want := fmt.Sprintf("port %d (MQTT port of n1) is not available: ", devPorts[devMQTT].first)
+	want := fmt.Sprintf("port %d (MQTT port of n1) is not available: ", portKinds[mqttKind].first)
 	if err == nil || !strings.HasPrefix(err.Error(), want) || !strings.Contains(err.Error(), "--free-ports") {
 		t.Errorf("got %v, want %s", err, want)
 	}
@@ -32,7 +32,7 @@ func TestDevPortTaken(t *testing.T) {
 
 // Among so many ports that are chosen by chance, some would be the same.
 func TestDevPortsDiffer(t *testing.T) {
-	d := &devCluster{dir: t.TempDir()}
+	d := &cluster{dir: t.TempDir()}
 	if err := d.prepare(120, true, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestDevPortsDiffer(t *testing.T) {
 }
 
 func TestDevClusterAwaitsItsNodes(t *testing.T) {
-	d := &devCluster{nodes: make([]*devNode, 1)}
+	d := &cluster{nodes: make([]*process, 1)}
 	for _, c := range []struct {
 		state *string
 		want  string

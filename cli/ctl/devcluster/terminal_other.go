@@ -1,6 +1,6 @@
 //go:build !unix
 
-package ctl
+package devcluster
 
 // takeForeground does nothing on systems without process groups.
 func takeForeground() (restore func()) { return func() {} }

@@ -250,7 +250,7 @@ func (n controlled) Precheck(next *config.Config) (found settings.Findings) {
 
 // logACL logs which rules are in use, regardless of the log level.
 func (n *Node) logACL() {
-	log, set := n.logging.always, n.acl.inEffect()
+	log, set := n.logging.Always, n.acl.inEffect()
 	switch file := n.acl.current.Load().file; {
 	case set.version > 0 && file != "":
 		log.Warn("using the cluster's access rules: the ACL file is ignored", "version", set.version, "rules", set.Len(), "file", file)

@@ -18,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -152,13 +153,13 @@ func (n *Node) recordACLFile(ctx context.Context) error {
 
 // followACLFile keeps that record current until ctx ends.
 func (n *Node) followACLFile(ctx context.Context) {
-	var failures retryLog
+	var failures logging.RetryLog
 	for {
 		states, rules := n.meta.Watch(raftstore.PluginStates), n.meta.Watch(raftstore.AccessRules)
 		var retry <-chan time.Time
 		if err := n.recordACLFile(ctx); err != nil {
 			if ctx.Err() == nil {
-				failures.warn(n.log, "cannot record the use of the ACL file yet", err)
+				failures.Warn(n.log, "cannot record the use of the ACL file yet", err)
 			}
 			retry = time.After(aclRecordTimeout)
 		}

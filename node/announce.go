@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -17,15 +16,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // announce logs what an operator needs to know about a node that has just started, regardless of the log level.
 func (n *Node) announce() {
-	log, cfg := n.logging.always, n.Config()
+	log, cfg := n.logging.Always, n.Config()
 	log.Info("Lacewing started", "version", n.release, "node", n.name, "data_dir", absolute(n.data.path))
 	n.announceFiles()
-	if level := cfg.String("log.level"); levels[level] > slog.LevelWarn { // as in EMQ's shipped files
+	if level := cfg.String("log.level"); logging.HidesWarnings(level) { // as in EMQ's shipped files
 		_, source := cfg.Origin("log.level")
 		log.Info("log.level hides warnings and alarms", "log.level", level, "from", source)
 	}
@@ -49,7 +49,7 @@ func (n *Node) announce() {
 // announceFiles logs the configuration file and the ACL file in use, and warns about other files
 // that an operator may wrongly believe to be in use.
 func (n *Node) announceFiles() {
-	log, file := n.logging.always, n.conf.base.Load().File()
+	log, file := n.logging.Always, n.conf.base.Load().File()
 	switch _, err := os.Stat(file); {
 	case file == "":
 		log.Info("no configuration file: using defaults, environment variables and flags")
@@ -97,7 +97,7 @@ func absolute(name string) string {
 
 // announceAPI logs where the console and the REST API are, and how to create the first API key.
 func (n *Node) announceAPI() {
-	log := n.logging.always
+	log := n.logging.Always
 	if url := n.listeners.URL("dashboard"); url != "" {
 		log.Info("console available", "url", url+"/")
 	}
@@ -138,10 +138,10 @@ func (n *Node) announceAnonymous(cfg *config.Config) {
 		if names := n.engine.AuthOrder(); len(names) > 0 {
 			attrs = append(attrs, "including_clients_unknown_to", strings.Join(names, ","))
 		}
-		risk.Anonymous.Log(n.logging.always, attrs...)
+		risk.Anonymous.Log(n.logging.Always, attrs...)
 	}
 	if isOnlyLocal && n.engine.LacksLogins() {
-		n.logging.always.Info("no logins yet: only clients on this machine can connect", "advice", n.adviseOnLogins())
+		n.logging.Always.Info("no logins yet: only clients on this machine can connect", "advice", n.adviseOnLogins())
 	}
 }
 
@@ -162,7 +162,7 @@ func (n *Node) announceDefaultPassword(cfg *config.Config) {
 	case !exists, cfg.Mosquitto() != nil && n.listeners.URL("dashboard") == "":
 		return
 	case user.Hash == raftstore.LockedHash:
-		n.logging.always.Info("admin user has no password, because the default one ends with the first login: set one to use the console",
+		n.logging.Always.Info("admin user has no password, because the default one ends with the first login: set one to use the console",
 			"username", login, "command", admin.PasswordCommand(login))
 		return
 	case !user.Check(raftstore.DefaultPassword):
@@ -173,11 +173,11 @@ func (n *Node) announceDefaultPassword(cfg *config.Config) {
 		if config.IsEMQXRelease(cfg.String(config.EMQX5Key)) {
 			variable = "EMQX_DASHBOARD__DEFAULT_PASSWORD"
 		}
-		risk.DefaultPasswordInImage.Log(n.logging.always, "username", login, "set_it_with", "-e "+variable+"=NEW",
+		risk.DefaultPasswordInImage.Log(n.logging.Always, "username", login, "set_it_with", "-e "+variable+"=NEW",
 			"or_run", "docker exec CONTAINER lacewing ctl admins passwd "+shell.Quote(login)+" NEW")
 		return
 	}
-	risk.DefaultPassword.Log(n.logging.always, "username", login, "password", raftstore.DefaultPassword)
+	risk.DefaultPassword.Log(n.logging.Always, "username", login, "password", raftstore.DefaultPassword)
 }
 
 func describeMemory(n uint64) string {

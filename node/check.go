@@ -22,6 +22,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
+	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -42,10 +43,10 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 		return nil, fmt.Errorf("cannot check the configuration: %w", err)
 	}
 	realPaths := strings.NewReplacer(absolute(dir), absolute(cfg.String("node.data_dir")))
-	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: newWarningLogger(replacingWriter{warnings, realPaths})}, cfg: cfg, faulty: map[string]bool{}}
+	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: logging.NewWarningLogger(replacingWriter{warnings, realPaths})}, cfg: cfg, faulty: map[string]bool{}}
 	c.service = host.PackagedService(cfg.File())
 	c.node.conf.current.Store(cfg)
-	c.node.logging = &logging{log: c.node.log, always: c.node.log}
+	c.node.logging = &logging.Loggers{Log: c.node.log, Always: c.node.log}
 	c.certs = certs.Source{Dir: c.node.data.file("certs"), Host: c.node.hostname(), Log: c.node.log, Always: c.node.log}
 	c.node.listeners = listen.New(listen.Options{Config: c.node.Config, Log: c.node.log, Serving: func() error { return errStarting }})
 	for _, err := range faults {
@@ -95,16 +96,6 @@ func makeCheckDir(cfg *config.Config) (string, error) {
 		first = cmp.Or(first, err)
 	}
 	return "", first
-}
-
-// newWarningLogger returns a logger that writes only warnings and errors, without times.
-func newWarningLogger(w io.Writer) *slog.Logger {
-	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
-		if a.Key == slog.TimeKey {
-			return slog.Attr{}
-		}
-		return formatAttr(groups, a)
-	}}))
 }
 
 // checker is the state of [Check].

@@ -9,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -45,7 +46,7 @@ func (n *Node) readClockLag() time.Duration {
 
 // recordClockLag keeps clockLagFile up to date until ctx ends.
 func (n *Node) recordClockLag(ctx context.Context) {
-	var failures retryLog
+	var failures logging.RetryLog
 	recorded, seenAt := n.readClockLag(), time.Now()
 	for running := true; running; {
 		if joined := n.meta.Watch(raftstore.Leadership); n.meta.IsAlone() && recorded == 0 {
@@ -63,7 +64,7 @@ func (n *Node) recordClockLag(ctx context.Context) {
 			continue
 		}
 		if err := n.writeClockLag(lag); err != nil {
-			failures.warn(n.log, "cannot record the difference between the clocks", err)
+			failures.Warn(n.log, "cannot record the difference between the clocks", err)
 		} else {
 			recorded = lag
 		}

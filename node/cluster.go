@@ -45,7 +45,7 @@ func (n *Node) metadataOptions() raftstore.Options {
 func (n *Node) openCluster(cfg *config.Config) error {
 	listen, isConfined := clusterAddress(cfg, n.hostname())
 	if n.isConfined = isConfined; isConfined {
-		n.logging.always.Info("cluster port listens only on loopback, because node.cookie is not set", "address", listen, "to_form_a_cluster", openClusterPort)
+		n.logging.Always.Info("cluster port listens only on loopback, because node.cookie is not set", "address", listen, "to_form_a_cluster", openClusterPort)
 	}
 	configured := cfg.Secret("node.cookie").Reveal()
 	cookie, err := cluster.Cookie(configured, n.data.path, listen)
@@ -76,7 +76,7 @@ func (n *Node) openCluster(cfg *config.Config) error {
 		Replication: n.replicationSettings, RunsBridge: func() bool { return bridge.HoldsLease(n.meta) },
 		Gate: &n.gate, RequiresLogin: n.requiresLogin, OnExpected: n.replaceMember, Service: n.describeService,
 		Autoclean: cfg.Duration("cluster.autoclean"), Heartbeat: cfg.Duration("cluster.heartbeat"), Logger: n.log,
-		Always: n.logging.always.With("node", n.name), ServesWithoutQuorum: cfg.String("cluster.minority.connect") == "allow",
+		Always: n.logging.Always.With("node", n.name), ServesWithoutQuorum: cfg.String("cluster.minority.connect") == "allow",
 	})
 	if err != nil {
 		name := "cluster"

@@ -28,7 +28,7 @@ func (n *Node) warnOfTwoNodes() {
 		size = founders
 	}
 	if size == 2 {
-		n.logging.always.Warn("the cluster has two nodes: while either is down, the other rejects clients with persistent sessions",
+		n.logging.Always.Warn("the cluster has two nodes: while either is down, the other rejects clients with persistent sessions",
 			"node", n.name, "fix", "add a third node, which can be a small one with cluster.role = tiebreaker, or run a single node")
 	}
 }
@@ -36,7 +36,7 @@ func (n *Node) warnOfTwoNodes() {
 // warnOfUnformedCluster is called when the start has waited for a leader in vain.
 func (n *Node) warnOfUnformedCluster() {
 	if founders, key := countFounders(n.Config()); key != "" && n.meta.IsEmpty() {
-		n.logging.always.Warn("rejecting all clients until the node has formed or joined a cluster", "node", n.name, "needed_nodes", founders,
+		n.logging.Always.Warn("rejecting all clients until the node has formed or joined a cluster", "node", n.name, "needed_nodes", founders,
 			"fix", "start that many nodes with the same cookie, or correct "+key)
 	}
 }

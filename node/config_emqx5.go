@@ -180,7 +180,7 @@ func (n *Node) checkEMQX5() {
 // finishTranslation is called when a start can no longer fail.
 func (n *Node) finishTranslation(ctx context.Context) {
 	if t := n.LoadedConfig().Translation(); t.Applies() {
-		n.logging.always.Info("using the configuration of EMQX 5", "node", n.name, "files", strings.Join(t.Files, ", "), "ignored_tuning", t.Ignored)
+		n.logging.Always.Info("using the configuration of EMQX 5", "node", n.name, "files", strings.Join(t.Files, ", "), "ignored_tuning", t.Ignored)
 	}
 	n.removeTranslatedFiles()
 	if n.importStartupData(ctx) != nil {
@@ -215,7 +215,7 @@ func (n *Node) keepImportingStartupData() {
 			}
 			if !errors.Is(err, errImporting) && err.Error() != logged && !n.isStopping() {
 				logged = err.Error()
-				n.logging.always.Error("cannot import from the previous broker", "node", n.name, "err", err)
+				n.logging.Always.Error("cannot import from the previous broker", "node", n.name, "err", err)
 			}
 		}
 	})
@@ -276,9 +276,9 @@ func (n *Node) importDatabase(ctx context.Context) error {
 	n.reviseAccess()
 	for _, kind := range sortedKeys(tallies) {
 		t := tallies[kind]
-		n.logging.always.Info("imported from the database of "+n.previousBroker(), "node", n.name, "kind", kind, "count", t.Here, "skipped", t.Kept)
+		n.logging.Always.Info("imported from the database of "+n.previousBroker(), "node", n.name, "kind", kind, "count", t.Here, "skipped", t.Kept)
 		for _, fault := range t.Faults {
-			n.logging.always.Warn("cannot import a message of "+n.previousBroker(), "node", n.name, "kind", kind, "err", fault)
+			n.logging.Always.Warn("cannot import a message of "+n.previousBroker(), "node", n.name, "kind", kind, "err", fault)
 		}
 	}
 	if err = atomicfile.WriteFile(n.data.file(importedEMQX5File), nil, 0o600); err == nil && n.LoadedConfig().Mosquitto() != nil {
@@ -293,7 +293,7 @@ func (n *Node) importDatabase(ctx context.Context) error {
 func (n *Node) importBootstrapUsers(ctx context.Context) error {
 	t, err := n.mgmt.services.Imports.TakeBootstrap(ctx, n.startupData())
 	if err == nil && t.Kept > 0 {
-		n.logging.always.Warn("the bootstrap file does not apply to users that were changed or deleted in the database", "node", n.name,
+		n.logging.Always.Warn("the bootstrap file does not apply to users that were changed or deleted in the database", "node", n.name,
 			"count", t.Kept, "users", strings.Join(t.KeptNames, ", "))
 	}
 	return err

@@ -83,7 +83,7 @@ func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
 			what := fmt.Sprintf("unknown restrictions, because %s cannot be read: %v", absolute(dir.file(f.name)), config.FileError(err))
 			losses = append(losses, config.Loss{What: what, Layer: f.layer})
 		default:
-			n.logging.always.Warn("cannot read which restrictions the configuration had: check that none is missing", "file", absolute(dir.file(f.name)), "err", err)
+			n.logging.Always.Warn("cannot read which restrictions the configuration had: check that none is missing", "file", absolute(dir.file(f.name)), "err", err)
 		}
 		if f.layer == config.OriginFile {
 			file = was.Restrictions

@@ -106,9 +106,9 @@ func (n *Node) announceClosedPorts(cfg *config.Config) {
 		return
 	}
 	if n.listeners.URL("dashboard") == "" && !cfg.IsSet(defaultPasswordKey) {
-		n.logging.always.Info("the console and the REST API are off until an admin password is set", "variable", "LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD")
+		n.logging.Always.Info("the console and the REST API are off until an admin password is set", "variable", "LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD")
 	}
 	if n.cluster == nil && !cfg.IsSet("node.cookie") {
-		n.logging.always.Info("the cluster port is off until a cookie is set", "variable", "LACEWING_NODE__COOKIE")
+		n.logging.Always.Info("the cluster port is off until a cookie is set", "variable", "LACEWING_NODE__COOKIE")
 	}
 }

@@ -68,7 +68,7 @@ func (n *Node) loadStoredConfig() (cfg *config.Config, rejected error) {
 	}
 	n.conf.started = cfg
 	n.setApplied(cfg)
-	n.logging.configure(cfg)
+	n.logging.Configure(cfg)
 	for _, notice := range cfg.Notices() {
 		n.logNotice(notice)
 	}
@@ -101,7 +101,7 @@ func validateForEngine(cfg *config.Config) error {
 func (n *Node) logOverrides() {
 	for _, o := range n.ownConfig().Overrides() {
 		if o.Conflict {
-			n.logging.always.Warn("a runtime value overrides the configuration file", "node", n.name, "key", o.Key, "value", o.Value,
+			n.logging.Always.Warn("a runtime value overrides the configuration file", "node", n.name, "key", o.Key, "value", o.Value,
 				"ignored", o.FileValue, "source", o.FileSource, "undo", "lacewing ctl config unset "+o.Key)
 		}
 	}
@@ -109,7 +109,7 @@ func (n *Node) logOverrides() {
 
 // logNotice reports a setting that does not have the effect its author intended, regardless of the log level.
 func (n *Node) logNotice(notice string) {
-	n.logging.always.Warn("check the configuration", "node", n.name, "detail", notice)
+	n.logging.Always.Warn("check the configuration", "node", n.name, "detail", notice)
 }
 
 // Config returns the configuration in effect.
@@ -201,7 +201,7 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 		}
 	}
 	n.setApplied(next)
-	n.logging.configure(next)
+	n.logging.Configure(next)
 	n.monitor.Configure(next)
 	if n.mgmt.services != nil { // otherwise it reads the configuration when it is created
 		n.mgmt.services.Events.Configure()
@@ -238,7 +238,7 @@ func (n *Node) ReloadConfig(ctx context.Context) error {
 	if n.conf.load == nil {
 		return errors.New("the node was started without a configuration file")
 	}
-	defer func() { n.logging.reopen(n.LoadedConfig()) }() // also after an error, because the file may have been rotated
+	defer func() { n.logging.Reopen(n.LoadedConfig()) }() // also after an error, because the file may have been rotated
 	var before *config.Config
 	isLoaded := false // even after an error, which may concern only the schemas
 	err := n.plugins.Reconfigure(ctx, func(refresh plugins.Refresh) error {
@@ -287,7 +287,7 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 		if base.Mosquitto() == nil {
 			return fmt.Errorf("a restart is needed for %s; nothing was changed", strings.Join(needRestart, ", "))
 		}
-		n.logging.always.Warn("some changes need a restart", "node", n.name, "keys", strings.Join(needRestart, ", "))
+		n.logging.Always.Warn("some changes need a restart", "node", n.name, "keys", strings.Join(needRestart, ", "))
 		admin.Warn(ctx, "a restart is needed for %s", strings.Join(needRestart, ", "))
 		base = base.WithValuesOf(n.LoadedConfig(), needRestart)
 		next, _ = n.layered(base, n.overrides()) // the invalid values were logged above

@@ -33,7 +33,7 @@ func (n *Node) followCRLs(ctx context.Context) {
 				seen[c.Key] = stamp
 				_ = n.reloadCRL(ctx, c) // it raises an alarm
 				if date := c.Lists().Postdated(); !date.IsZero() {
-					n.logging.always.Warn("CRL is dated in the future: check the clocks of the CA and of this node", "file", c.File, "date", date.UTC().Format(time.RFC3339))
+					n.logging.Always.Warn("CRL is dated in the future: check the clocks of the CA and of this node", "file", c.File, "date", date.UTC().Format(time.RFC3339))
 				}
 			}
 			summary := ""
@@ -66,7 +66,7 @@ func (n *Node) reloadCRL(ctx context.Context, c *certs.CRL) error {
 		return err
 	}
 	if c.Lists().Digest() != before {
-		n.logging.always.Info("CRL file reloaded", "node", n.name, "file", c.File)
+		n.logging.Always.Info("CRL file reloaded", "node", n.name, "file", c.File)
 	}
 	return n.engine.RecheckLogins(ctx)
 }

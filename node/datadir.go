@@ -123,7 +123,7 @@ func (d dataDir) adviseAccess(err error) string {
 // warnOtherOwner warns when root runs a node in the directory of another user, such as that of the service.
 func (n *Node) warnOtherOwner() {
 	if uid, gid, other := fileowner.Other(n.data.path); other {
-		n.logging.always.Warn("running as root in a data directory of another user, who cannot open the new files",
+		n.logging.Always.Warn("running as root in a data directory of another user, who cannot open the new files",
 			"data_dir", absolute(n.data.path), "fix", fmt.Sprintf("chown -R %d:%d %s", uid, gid, absolute(n.data.path)))
 	}
 }

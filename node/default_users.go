@@ -36,7 +36,7 @@ func (n *Node) openConfiguredCredentials() error {
 	}
 	var err error
 	if n.credentials, err = configured.Open(n.data.file(upgrade.CredentialsFile), n.meta); err != nil {
-		n.logging.always.Warn("cannot read which credentials the configuration had: a password that has changed since is ignored", "err", err)
+		n.logging.Always.Warn("cannot read which credentials the configuration had: a password that has changed since is ignored", "err", err)
 	}
 	if n.meta.IsEmpty() {
 		return n.credentials.Forget()
@@ -91,7 +91,7 @@ func (n *Node) applyDefaultUser(ctx context.Context) error {
 	if _, others := n.meta.View().Users(0, 0); others > 0 && users.Lookup(c.Name) == "" && !users.isNameStated && cfg.EndsDefaultPassword() {
 		return nil // the variables of another admin were removed after the first start, which must not add one with a public password
 	}
-	if err := n.credentials.Apply(ctx, users, []configured.Credential{c}, n.logging.always); err != nil {
+	if err := n.credentials.Apply(ctx, users, []configured.Credential{c}, n.logging.Always); err != nil {
 		return err
 	}
 	u, _ := n.meta.View().User(c.Name)
@@ -99,7 +99,7 @@ func (n *Node) applyDefaultUser(ctx context.Context) error {
 	case u.Hash == raftstore.LockedHash && c.Secret == raftstore.DefaultPassword && cfg.IsSet(defaultPasswordKey):
 		return n.meta.SetUserPassword(ctx, c.Name, c.Secret)
 	case n.hasConfiguredLogins():
-		_, err := admin.EndDefaultPassword(ctx, n.meta, cfg, n.logging.always)
+		_, err := admin.EndDefaultPassword(ctx, n.meta, cfg, n.logging.Always)
 		return err
 	}
 	return nil
@@ -130,7 +130,7 @@ func (n *Node) applyAPIKeys(ctx context.Context) error {
 	if id, secret := cfg.String(bootstrapAppKey+".id"), cfg.Secret(bootstrapAppKey+".secret").Reveal(); id != "" {
 		secrets = append(secrets, configured.Credential{Name: id, Secret: secret, Source: bootstrapAppKey, IsDefault: secret == ""})
 	}
-	if err := n.credentials.Apply(ctx, keys, secrets, n.logging.always); err != nil {
+	if err := n.credentials.Apply(ctx, keys, secrets, n.logging.Always); err != nil {
 		return err
 	}
 	for _, k := range file {
@@ -138,7 +138,7 @@ func (n *Node) applyAPIKeys(ctx context.Context) error {
 			roles = append(roles, configured.Credential{Name: k.id, Secret: k.role, Source: bootstrapFileKey, Replaces: always})
 		}
 	}
-	return n.credentials.Apply(ctx, apiKeyRoles{keys.syncedStore}, roles, n.logging.always)
+	return n.credentials.Apply(ctx, apiKeyRoles{keys.syncedStore}, roles, n.logging.Always)
 }
 
 // syncedStore implements configured.Store.Sync.

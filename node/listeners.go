@@ -14,7 +14,7 @@ import (
 )
 
 func (n *Node) newListeners() *listen.Set {
-	source := certs.Source{Dir: n.data.file("certs"), Host: n.hostname(), Log: n.log, Always: n.logging.always.With("node", n.name), CRLs: &n.crls}
+	source := certs.Source{Dir: n.data.file("certs"), Host: n.hostname(), Log: n.log, Always: n.logging.Always.With("node", n.name), CRLs: &n.crls}
 	if n.acme != nil {
 		source.ACME = n.acme
 	}
@@ -28,7 +28,7 @@ func (n *Node) newListeners() *listen.Set {
 // openMQTT binds the configured MQTT listeners. One that has stored or imported settings may fail, because only a running node can
 // undo those, and because the old broker of a migration may be using the address.
 func (n *Node) openMQTT() error {
-	risk.LogAll(n.logging.always.With("node", n.name), findIgnoredBans(n.Config()))
+	risk.LogAll(n.logging.Always.With("node", n.name), findIgnoredBans(n.Config()))
 	own := n.ownConfig()
 	isStored := map[string]bool{}
 	for _, o := range own.Overrides() {
@@ -38,7 +38,7 @@ func (n *Node) openMQTT() error {
 		return err
 	}
 	for key, err := range n.listeners.Failures() {
-		n.logging.always.Warn("cannot open a stored or imported listener", "node", n.name, "listener", key, "err", err)
+		n.logging.Always.Warn("cannot open a stored or imported listener", "node", n.name, "listener", key, "err", err)
 	}
 	return nil
 }

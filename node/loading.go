@@ -64,7 +64,7 @@ func (l *storeLoad) report(p engine.LoadProgress) {
 	select {
 	case <-l.stop:
 		l.stop = nil
-		n.logging.always.Info("stopping once the store is loaded; a second signal exits immediately", "node", n.name)
+		n.logging.Always.Info("stopping once the store is loaded; a second signal exits immediately", "node", n.name)
 	default:
 	}
 	if now.Sub(l.writtenAt) >= loadingFileInterval {
@@ -73,7 +73,7 @@ func (l *storeLoad) report(p engine.LoadProgress) {
 	}
 	if now.Sub(l.loggedAt) >= loadingLogInterval {
 		l.loggedAt = now
-		n.logging.always.Info("node is starting", "node", n.name, "progress", p.String())
+		n.logging.Always.Info("node is starting", "node", n.name, "progress", p.String())
 	}
 }
 

@@ -94,7 +94,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 			Guest: n.guestEngine, Refresh: n.applyRestored, RejectClients: n.rejectDuringRestore,
 			ACLFile: n.acl.fileInEffect, ReloadACLFile: func() error { return n.acl.reload(n.Config().Path(config.ACLFileKey)) },
 			UpgradeSettings: n.listUpgradeSettings, RestoreUpgradeSettings: n.addUpgradeSettings,
-			MemoryRoom: n.memory.RoomWhenEmpty, CopiesBytes: n.copiesBytes, ProgressLog: n.logging.always,
+			MemoryRoom: n.memory.RoomWhenEmpty, CopiesBytes: n.copiesBytes, ProgressLog: n.logging.Always,
 		}),
 	}
 	s.Lists, s.Groups, s.UserImports = access.NewLists(s.Access), access.NewGroups(s.Access), access.NewUserImports(s.Access)

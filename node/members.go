@@ -194,7 +194,7 @@ func (m *members) prepareJoin(ctx context.Context, requiresLogin, force bool) er
 			return err
 		}
 		if retained := n.engine.CleanRetained("#"); retained+delayed > 0 {
-			n.logging.always.Warn("deleted the messages that anonymous clients may have published", "node", n.name, "retained", retained, "delayed", delayed)
+			n.logging.Always.Warn("deleted the messages that anonymous clients may have published", "node", n.name, "retained", retained, "delayed", delayed)
 		}
 	}
 	return n.setJoining(true)

@@ -16,7 +16,7 @@ import (
 func (n *Node) metrics() []impl.Metric {
 	return slices.Concat(n.registryMetrics(), n.networkMetrics(), n.listeners.Metrics(), n.listeners.HTTPMetrics(), n.admissionMetrics(), n.authMetrics(), n.accessMetrics(), n.engineMetrics(), n.pluginMetrics(), n.ruleMetrics(), n.streamMetrics(), n.tenantMetrics(), n.connectorMetrics(), n.backupMetrics(), n.backlogMetrics(), decodingMetrics(), []impl.Metric{{
 		Name: "lacewing_log_dropped_total", Help: "Log lines that were dropped because the log output was blocked, too slow or failing.",
-		Counter: true, Value: float64(n.logging.dropped()),
+		Counter: true, Value: float64(n.logging.Dropped()),
 	}, {
 		Name: "lacewing_memory_limit_bytes", Help: "Memory that the node may use, or 0 if that is unknown.", Value: float64(n.memory.Limit()),
 	}, {

@@ -32,6 +32,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
+	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -94,7 +95,7 @@ type Node struct {
 	fs          store.FS             // Options.FS
 	isEmbedded  bool                 // Options.IsEmbedded
 	conf        configState
-	logging     *logging
+	logging     *logging.Loggers
 	log         *slog.Logger
 
 	memoryLimit host.MemoryLimit // released by Close
@@ -159,9 +160,9 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{
 		name: o.Config.String("node.name"), release: cmp.Or(o.Release, "dev"), limits: host.ReadLimits(),
 		data: data, literalCookie: literalCookie, conf: configState{load: o.Load, file: o.ConfigFile},
-		logging: newLogging(o), extraPlugins: o.Plugins, sockets: o.Sockets, fs: o.FS, clockOffset: o.ClockOffset,
+		logging: logging.New(o.Config, o.Logger, o.Output), extraPlugins: o.Plugins, sockets: o.Sockets, fs: o.FS, clockOffset: o.ClockOffset,
 	}
-	n.log = n.logging.log.With("node", n.name)
+	n.log = n.logging.Log.With("node", n.name)
 	n.mgmt.wrap, n.isEmbedded = o.WrapHTTP, o.IsEmbedded
 	n.conf.base.Store(o.Config)
 	n.conf.current.Store(o.Config)
@@ -242,7 +243,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.ensureDefaultUsers(ctx, background); err != nil {
 		return err
 	}
-	if err := n.loadACME(n.logging.always.With("node", n.name)); err != nil {
+	if err := n.loadACME(n.logging.Always.With("node", n.name)); err != nil {
 		return err
 	}
 	if err := n.openJournal(ctx, cfg, storeOptions); err != nil {
@@ -252,7 +253,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.startEngine(ctx, memoryLimit); err != nil {
 		return err
 	}
-	n.logging.followConnections(n.engine)
+	n.logging.FollowConnections(n.engine)
 	n.memory = host.NewMemoryGuard(n.engine, n.memoryLimit.Apply)
 	n.memory.MayRest = !n.isEmbedded && n.sockets == nil // a simulation also shares its process
 	n.startStoreLimit(background, cfg)
@@ -338,7 +339,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	n.background.Go(func() { n.mgmt.services.Rules.Run(background) })
 	n.background.Go(func() { n.mgmt.services.Streams.Run(background) })
 	n.background.Go(func() { n.mgmt.services.Access.Run(background) })
-	n.background.Go(func() { n.mgmt.services.Settings.ReviewInherited(background, n.logging.always.With("node", n.name)) })
+	n.background.Go(func() { n.mgmt.services.Settings.ReviewInherited(background, n.logging.Always.With("node", n.name)) })
 	n.background.Go(func() { n.followMetadata(background) })
 	if n.acme != nil {
 		n.background.Go(func() { n.acme.Run(background) })
@@ -421,7 +422,7 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	n.listeners = n.newListeners()
 	n.monitor = host.NewMonitor(n.engine.Alarms(), host.MachineGauges(n.connections, n.maxConnections), cfg)
 	n.plugins = plugins.NewSet(plugins.Options{
-		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.always.With("node", n.name),
+		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.Always.With("node", n.name),
 		States: (*pluginStates)(n), Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
 		Gate: &n.gate, Dialer: n.sockets, Credentials: n.credentials, FileUser: n.findFileUser,
 	}, n.pluginDescriptors()...)
@@ -489,7 +490,7 @@ func (n *Node) Close(ctx context.Context) error {
 		n.closeErr = n.close(ctx)
 		n.memoryLimit.Release()
 		rulesql.StopIdleWorkers()
-		n.logging.flush()
+		n.logging.Flush()
 	})
 	return n.closeErr
 }

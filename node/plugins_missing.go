@@ -19,7 +19,7 @@ func (n *Node) handleMissingPlugins(names []string) {
 			others = append(others, name)
 		}
 	}
-	log := n.logging.always.With("node", n.name)
+	log := n.logging.Always.With("node", n.name)
 	if len(others) > 0 {
 		log.Warn("plugins.loaded lists plugins that do not exist in this build", "plugins", strings.Join(others, ","))
 	}

@@ -98,10 +98,10 @@ func (n *Node) logReadiness(ctx context.Context) {
 		case errors.Is(err, errStopping), errors.Is(err, errDraining):
 		case err == nil && logged != "":
 			logged = ""
-			n.logging.always.Info("node is ready", "node", n.name)
+			n.logging.Always.Info("node is ready", "node", n.name)
 		case err != nil && err.Error() != logged && time.Since(n.started) >= readinessInterval:
 			logged = err.Error()
-			n.logging.always.Info("node is not ready", "node", n.name, "reason", err)
+			n.logging.Always.Info("node is not ready", "node", n.name, "reason", err)
 		}
 	}
 }

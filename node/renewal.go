@@ -19,7 +19,7 @@ const certificateInterval = 10 * time.Second
 func (n *Node) followCertificates(ctx context.Context) {
 	watcher := certs.Watcher{
 		Renewed: func(c certs.InUse) {
-			n.logging.always.Info("renewed certificate loaded", "node", n.name, "listener", c.Listener, "file", c.Files.CertFile)
+			n.logging.Always.Info("renewed certificate loaded", "node", n.name, "listener", c.Listener, "file", c.Files.CertFile)
 		},
 		Report: func(listener string, err error) { _ = n.reportReload(listener, err) }, // it returns the same error
 	}

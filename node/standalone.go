@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
+	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -88,10 +89,10 @@ func (n *Node) adoptParting(ctx context.Context) error {
 
 // replacement coordinates the automatic join of a node that has lost its data directory with an operator's commands.
 type replacement struct {
-	mu        longlock.Mutex // held during a join
-	failures  retryLog       // guarded by mu
-	hasJoined bool           // guarded by mu
-	isNew     bool           // the data directory was created at this start, so its sessions and messages are those of the first moments
+	mu        longlock.Mutex   // held during a join
+	failures  logging.RetryLog // guarded by mu
+	hasJoined bool             // guarded by mu
+	isNew     bool             // the data directory was created at this start, so its sessions and messages are those of the first moments
 }
 
 // replaceMember is called whenever the member at address has found this node in place of a member with the same name. An empty node
@@ -110,6 +111,6 @@ func (n *Node) replaceMember(address string) {
 	}
 	err := (*members)(n).join(n.backgroundCtx, address, true)
 	if n.replacement.hasJoined = err == nil || errors.Is(err, cluster.ErrUnfinished); err != nil {
-		n.replacement.failures.warn(n.log, "cannot replace the member with this node's name yet", err)
+		n.replacement.failures.Warn(n.log, "cannot replace the member with this node's name yet", err)
 	}
 }

@@ -43,7 +43,7 @@ func (n *Node) delayStop(supervisor *host.Notifier) error {
 	supervisor.Stopping(delay + n.ShutdownTimeout())
 	n.engine.AnnounceShutdown()
 	n.isAboutToStop.Store(true)
-	n.logging.always.Info("stopping after node.stop_delay", "delay", delay)
+	n.logging.Always.Info("stopping after node.stop_delay", "delay", delay)
 	select {
 	case <-time.After(delay):
 		return nil

@@ -14,7 +14,7 @@ import (
 // Supervise is [Node.Run] for a node that runs as a service. It also logs the startup summary, reports readiness and
 // liveness to systemd, and reloads the ACL file and the certificates whenever reload receives a value.
 func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
-	defer n.logging.flush()
+	defer n.logging.Flush()
 	supervisor := host.NewNotifier()
 	defer supervisor.Close()
 	n.announce()
@@ -39,7 +39,7 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 	if !errors.Is(failure, ErrRestart) { // systemd would wait for the process to exit
 		supervisor.Stopping(n.ShutdownTimeout())
 	}
-	n.logging.always.Info("stopping")
+	n.logging.Always.Info("stopping")
 	err := n.shutdownOrAbandon(ctx)
 	close(done)
 	if !errors.Is(err, errShutdownStuck) { // otherwise a reload may be stuck too, and the node must not be restarted
@@ -50,7 +50,7 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 		return &StartError{What: fmt.Sprintf("shutdown did not finish within node.shutdown_timeout (%s)", n.ShutdownTimeout()), Err: err, Code: ExitForced}
 	}
 	if err == nil {
-		n.logging.always.Info("stopped")
+		n.logging.Always.Info("stopped")
 	}
 	return err
 }
@@ -106,7 +106,7 @@ func (n *Node) serveReloads(ctx context.Context, reload, done <-chan struct{}) {
 		case <-reload:
 			reloaded, err := n.Reload(ctx)
 			if len(reloaded) > 0 {
-				n.logging.always.Info("reloaded", "what", strings.Join(reloaded, ", "))
+				n.logging.Always.Info("reloaded", "what", strings.Join(reloaded, ", "))
 			}
 			if err != nil {
 				n.log.Error("reload failed", "err", err)

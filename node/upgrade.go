@@ -28,7 +28,7 @@ func directoryOf(cfg *config.Config) upgrade.Directory {
 
 // convertMetadata runs the upgrade steps that need a leader.
 func (n *Node) convertMetadata(ctx context.Context) error {
-	return (&upgrade.Metadata{Store: n.meta, Config: n.Config(), Overrides: n.overrides(), Log: n.logging.always.With("node", n.name)}).Convert(ctx)
+	return (&upgrade.Metadata{Store: n.meta, Config: n.Config(), Overrides: n.overrides(), Log: n.logging.Always.With("node", n.name)}).Convert(ctx)
 }
 
 // accessOf returns what decides about clients with the loaded configuration base. It ignores rules that cannot be read, because the
@@ -76,7 +76,7 @@ func (n *Node) keepEarlierResults() (persist func() error) {
 	n.conf.current.Store(base)
 	return func() error {
 		for _, key := range sortedKeys(kept) {
-			n.logging.always.Warn("the upgrade has stored a setting that keeps the earlier behavior", "node", n.name, "key", key, "value", kept[key],
+			n.logging.Always.Warn("the upgrade has stored a setting that keeps the earlier behavior", "node", n.name, "key", key, "value", kept[key],
 				"advice", "state the value that you want in the configuration")
 		}
 		maps.Copy(kept, directoryOf(base).Settings())
@@ -95,7 +95,7 @@ func (n *Node) checkUpgrade(ctx context.Context) error {
 		return asUpgradeChoice(err)
 	}
 	for _, advice := range a.Advice() {
-		n.logging.always.Warn("the upgrade has changed a default", "node", n.name, "detail", advice)
+		n.logging.Always.Warn("the upgrade has changed a default", "node", n.name, "detail", advice)
 	}
 	return nil
 }

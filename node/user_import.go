@@ -24,7 +24,7 @@ func (n *Node) readUserImport() (imports.UserFile, error) {
 		return users, err
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		n.logging.always.Warn("ignoring the file of users, because the cluster has imported one", "node", n.name, "err", err)
+		n.logging.Always.Warn("ignoring the file of users, because the cluster has imported one", "node", n.name, "err", err)
 	}
 	return nil, nil
 }
@@ -45,9 +45,9 @@ func (n *Node) importUsers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	n.logging.always.Info("imported users", "node", n.name, "file", n.LoadedConfig().Path(config.UserImportKey), "count", t.Here)
+	n.logging.Always.Info("imported users", "node", n.name, "file", n.LoadedConfig().Path(config.UserImportKey), "count", t.Here)
 	if t.Kept > 0 {
-		n.logging.always.Warn("the file does not apply to users that were changed or deleted since an earlier import", "node", n.name,
+		n.logging.Always.Warn("the file does not apply to users that were changed or deleted since an earlier import", "node", n.name,
 			"count", t.Kept, "users", strings.Join(t.KeptNames, ", "))
 	}
 	return nil

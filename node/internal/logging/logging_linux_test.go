@@ -1,4 +1,4 @@
-package node
+package logging
 
 import (
 	"fmt"
@@ -29,10 +29,10 @@ func TestJournalGetsPriorities(t *testing.T) {
 		t.Setenv("JOURNAL_STREAM", fmt.Sprintf("%d:%d", stat.Dev, stat.Ino+c.inode))
 		cfg, err := loadSettings(map[string]string{"log.format": c.format})
 		testkit.Must(t, err)
-		l := newLogging(Options{Config: cfg, Output: out})
-		l.log.Warn("level=ERROR\n<0>")
-		l.log.Error("failed", "level", "INFO")
-		l.always.Info("started")
+		l := New(cfg, nil, out)
+		l.Log.Warn("level=ERROR\n<0>")
+		l.Log.Error("failed", "level", "INFO")
+		l.Always.Info("started")
 		testkit.Retry(t, func() error {
 			if got, _ := os.ReadFile(out.Name()); !regexp.MustCompile(c.want).Match(got) {
 				return fmt.Errorf("got %q, want %s", got, c.want)

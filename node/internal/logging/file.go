@@ -1,4 +1,4 @@
-package node
+package logging
 
 import (
 	"io"
@@ -82,12 +82,12 @@ func (l *logFile) open(m *config.Mosquitto) (err error) {
 	return err
 }
 
-// reopen opens the log file that the configuration names.
-func (l *logging) reopen(cfg *config.Config) {
+// Reopen opens the log file that the configuration names.
+func (l *Loggers) Reopen(cfg *config.Config) {
 	if l.file == nil {
 		return
 	}
 	if err := l.file.open(cfg.Mosquitto()); err != nil {
-		l.always.Error("cannot open the log file: logging to standard output", "err", err)
+		l.Always.Error("cannot open the log file: logging to standard output", "err", err)
 	}
 }

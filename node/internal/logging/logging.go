@@ -1,4 +1,6 @@
-package node
+// Package logging creates the loggers of a node. It implements the keys log.level, log.format and log.connections, the
+// priorities of the systemd journal, and the log file of a mosquitto.conf.
+package logging
 
 import (
 	"bytes"
@@ -22,11 +24,15 @@ var levels = map[string]slog.Level{
 	"emergency": slog.LevelError + 8, "none": slog.Level(math.MaxInt32),
 }
 
-// logging holds the loggers of a node.
-type logging struct {
+// HidesWarnings reports whether a value of log.level keeps warnings out of the log.
+func HidesWarnings(level string) bool { return levels[level] > slog.LevelWarn }
+
+// Loggers holds the loggers of a node. It is safe for concurrent use.
+type Loggers struct {
+	Log    *slog.Logger // subject to log.level
+	Always *slog.Logger // ignores log.level; for the start, the shutdown and security warnings
+
 	level  *slog.LevelVar
-	log    *slog.Logger   // subject to log.level
-	always *slog.Logger   // ignores log.level; for the start, the shutdown and security warnings
 	buffer *logbuf.Writer // nil if the program has supplied its own logger
 	file   *logFile       // nil unless the node runs a mosquitto.conf
 
@@ -34,34 +40,35 @@ type logging struct {
 	connections     loglimit.Keyed[string] // by client ID
 }
 
-func newLogging(o Options) *logging {
-	l := &logging{level: new(slog.LevelVar), always: o.Logger}
-	if o.Logger == nil {
-		out := o.Output
+// New returns the loggers for a configuration. They write to out through a buffer, or to standard output if out is nil.
+// If the program has its own logger, they write to that instead, without a buffer.
+func New(cfg *config.Config, own *slog.Logger, out io.Writer) *Loggers {
+	l := &Loggers{level: new(slog.LevelVar), Always: own}
+	if own == nil {
 		if out == nil {
 			out = os.Stdout
 		}
-		logger := func(w io.Writer) *slog.Logger { return newLogger(w, o.Config) }
+		logger := func(w io.Writer) *slog.Logger { return newLogger(w, cfg) }
 		if logbuf.IsJournal(out) {
-			logger = func(w io.Writer) *slog.Logger { return newLogger(priorityWriter{w}, o.Config) }
+			logger = func(w io.Writer) *slog.Logger { return newLogger(priorityWriter{w}, cfg) }
 		}
-		if m := o.Config.Mosquitto(); m != nil {
+		if m := cfg.Mosquitto(); m != nil {
 			if l.file = (&logFile{output: out}); m.LogFile != "" {
-				logger = func(w io.Writer) *slog.Logger { return newLogger(w, o.Config) }
+				logger = func(w io.Writer) *slog.Logger { return newLogger(w, cfg) }
 			}
 			out = l.file
 		}
 		l.buffer = logbuf.New(out, func(dropped int64) []byte {
 			var line bytes.Buffer
 			logger(&line).Warn("log lines dropped: the log output was blocked, too slow or failing",
-				"node", o.Config.String("node.name"), "dropped", dropped)
+				"node", cfg.String("node.name"), "dropped", dropped)
 			return line.Bytes()
 		})
-		l.always = logger(l.buffer)
+		l.Always = logger(l.buffer)
 	}
-	l.log = slog.New(leveled{l.always.Handler(), l.level})
-	l.configure(o.Config)
-	l.reopen(o.Config)
+	l.Log = slog.New(leveled{l.Always.Handler(), l.level})
+	l.Configure(cfg)
+	l.Reopen(cfg)
 	return l
 }
 
@@ -101,22 +108,23 @@ func (p priorityWriter) Write(line []byte) (int, error) {
 	return len(line), err
 }
 
-// flush waits a limited time for buffered lines to be written.
-func (l *logging) flush() {
+// Flush waits a limited time for buffered lines to be written.
+func (l *Loggers) Flush() {
 	if l.buffer != nil {
 		l.buffer.Flush()
 	}
 }
 
-// dropped returns the number of lines that were lost.
-func (l *logging) dropped() int64 {
+// Dropped returns the number of lines that were lost.
+func (l *Loggers) Dropped() int64 {
 	if l.buffer == nil {
 		return 0
 	}
 	return l.buffer.Dropped()
 }
 
-func (l *logging) configure(cfg *config.Config) {
+// Configure applies log.level and log.connections.
+func (l *Loggers) Configure(cfg *config.Config) {
 	l.level.Set(levels[cfg.String("log.level")])
 	l.logsConnections.Store(cfg.Bool("log.connections"))
 }
@@ -170,12 +178,23 @@ func formatAttr(groups []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// A retryLog logs the failures of an operation that is retried. It leaves out an error that repeats the previous one.
-type retryLog struct{ last string }
+// A RetryLog logs the failures of an operation that is retried. It leaves out an error that repeats the previous one.
+type RetryLog struct{ last string }
 
-func (r *retryLog) warn(log *slog.Logger, message string, err error) {
+// Warn logs a failure, unless the previous one had the same error.
+func (r *RetryLog) Warn(log *slog.Logger, message string, err error) {
 	if err.Error() != r.last {
 		r.last = err.Error()
 		log.Warn(message, "err", err)
 	}
+}
+
+// NewWarningLogger returns a logger that writes only warnings and errors, without times.
+func NewWarningLogger(w io.Writer) *slog.Logger {
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey {
+			return slog.Attr{}
+		}
+		return formatAttr(groups, a)
+	}}))
 }

@@ -1,4 +1,4 @@
-package node
+package logging
 
 import (
 	"fmt"
@@ -15,12 +15,12 @@ const (
 	connectionLogTotal     = 6000
 )
 
-// followConnections implements log.connections.
-func (l *logging) followConnections(e *engine.Engine) {
+// FollowConnections implements log.connections.
+func (l *Loggers) FollowConnections(e *engine.Engine) {
 	e.AddHooks("connection log", engine.Hooks{Happened: l.logConnection})
 }
 
-func (l *logging) logConnection(ev engine.ClientEvent) {
+func (l *Loggers) logConnection(ev engine.ClientEvent) {
 	if !l.logsConnections.Load() || ev.Kind != engine.ClientCame && ev.Kind != engine.ClientLeft {
 		return
 	}
@@ -33,5 +33,5 @@ func (l *logging) logConnection(ev engine.ClientEvent) {
 	if ev.Kind == engine.ClientLeft {
 		message, attrs = "client disconnected", append(attrs, "reason", ev.Reason)
 	}
-	l.always.Info(message, append(attrs, loglimit.Key, suppressed)...)
+	l.Always.Info(message, append(attrs, loglimit.Key, suppressed)...)
 }

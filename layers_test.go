@@ -60,7 +60,7 @@ var exceptions = map[string][]string{
 	"impl/admin/imports":          {"impl/admin/access", "impl/admin/accounts"},
 	"impl/services":               {"impl/admin", "impl/admin/...", "impl/diagnosis", "impl/diagnosis/..."},
 	"impl/control":                {"impl/peer"},
-	"plugins/...":                 {"plugins", "plugins/internal/..."},
+	"plugins/...":                 {"plugins", "plugins/deadletter", "plugins/internal/..."},
 	"plugins/rules":               {"plugins/rules/internal/..."},
 	"plugins/rules/internal/sink": {"plugins/bridge"}, // an MQTT sink is a bridge without subscriptions
 	"plugins/luahook":             {"plugins/luahook/internal/..."},

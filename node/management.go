@@ -28,6 +28,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
 // management holds the components behind the REST APIs, the console and the control socket.
@@ -85,7 +86,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Access:     access.New(c, enforcer{n}),
 		Nodes:      nodes.New(c, (*members)(n), controlled{n}),
 		Settings:   settings.New(c, controlled{n}),
-		Connectors: connectors.New(c),
+		Connectors: connectors.New(c, deadletter.NewStore(n.engine, n.plugins.FormatDeadLetter, n.logging.Always.With("node", n.name))),
 		Streams:    streams.New(c, n.prepareForStreams),
 		Tenants:    tenants.New(c),
 		Imports:    imports.New(c, importHost{n}, n.data.path),

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
 // Connecting is a Plugin that has connectors, which send messages or events to other systems.
@@ -124,4 +126,13 @@ func (s *Set) Steer(ctx context.Context, kind, name string, a Action) error {
 		}
 	}
 	return ErrNoConnector
+}
+
+// FormatDeadLetter lets each plugin make m, a copy of a dead letter, readable for an operator. The plugins need not be loaded.
+func (s *Set) FormatDeadLetter(kind string, m *engine.Message) {
+	for _, e := range s.entries {
+		if e.FormatDeadLetter != nil {
+			e.FormatDeadLetter(kind, m)
+		}
+	}
 }

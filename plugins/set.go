@@ -69,8 +69,6 @@ type Set struct {
 	missing   []string // the names last passed to Options.Lacking; guarded by lifecycle
 
 	chain orderState
-
-	deadLetterIndexes deadLetterIndexes
 }
 
 type entry struct {

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -10,11 +11,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
-func (b *bench) deadLetters(rule string) []plugins.DeadLetter {
+func (b *bench) letters() *deadletter.Store {
+	return deadletter.NewStore(b.Engine, b.Plugins.FormatDeadLetter, slog.New(slog.DiscardHandler))
+}
+
+func (b *bench) deadLetters(rule string) []deadletter.Letter {
 	b.t.Helper()
-	page, err := b.Plugins.DeadLetters(b.t.Context(), plugins.KindRule, rule, "", 100)
+	page, err := b.letters().List(b.t.Context(), plugins.KindRule, rule, "", 100)
 	testkit.Must(b.t, err)
 	return page.Items
 }
@@ -62,7 +68,7 @@ func TestMissingValueInATopic(t *testing.T) {
 	r.SQL = `SELECT payload.place AS room FROM "in"`
 	b.store(r)
 	before := b.stats("r").Actions[2].Succeeded
-	_, err := b.Plugins.RetryDeadLetters(t.Context(), plugins.KindRule, "r", nil)
+	_, err := b.letters().Retry(t.Context(), plugins.KindRule, "r", nil)
 	testkit.Must(t, err)
 	b.sub.Want("out/hall/door", "x")
 	b.sub.WantNothing("a retry repeats only the failed action")

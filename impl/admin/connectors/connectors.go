@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
 // Service manages bridges and the running connectors of every kind. It is safe for concurrent use.
@@ -24,11 +25,11 @@ type Service struct {
 	cluster *admin.Cluster
 }
 
-// New returns a Service, and registers its queries.
-func New(c *admin.Cluster) *Service {
+// New returns a Service, and registers its queries. letters are the local node's dead letters.
+func New(c *admin.Cluster, letters *deadletter.Store) *Service {
 	s := &Service{cluster: c}
 	s.answerConnectors(c.Queries)
-	s.answerDeadLetters(c.Queries)
+	s.answerDeadLetters(c.Queries, letters)
 	s.answerBridges(c.Queries)
 	return s
 }

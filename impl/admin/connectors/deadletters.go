@@ -12,11 +12,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
 const (
-	askDeadLetters       admin.Query[deadLetterQuery, *plugins.DeadLetterPage] = "connector.dead_letters"
-	askRemoveDeadLetters admin.Query[deadLetterCommand, deadLetterResult]      = "connector.dead_letters.remove"
+	askDeadLetters       admin.Query[deadLetterQuery, *deadletter.Page]   = "connector.dead_letters"
+	askRemoveDeadLetters admin.Query[deadLetterCommand, deadLetterResult] = "connector.dead_letters.remove"
 )
 
 type deadLetterQuery struct {
@@ -50,23 +51,23 @@ func (s *Service) DeadLetters(ctx context.Context, kind, name, cursor string, li
 	if err != nil {
 		return out, err
 	}
-	pages = slices.DeleteFunc(pages, func(p admin.Of[*plugins.DeadLetterPage]) bool { return p.Value == nil })
+	pages = slices.DeleteFunc(pages, func(p admin.Of[*deadletter.Page]) bool { return p.Value == nil })
 	if len(pages) == 0 {
 		return out, noConnector(kind, name)
 	}
-	var all []admin.Of[plugins.DeadLetter]
+	var all []admin.Of[deadletter.Letter]
 	end := "" // beyond this key, a node has dead letters that it has not sent
 	for _, p := range pages {
 		out.Total += p.Value.Total
 		for _, d := range p.Value.Items {
-			all = append(all, admin.Of[plugins.DeadLetter]{Node: p.Node, Value: d})
+			all = append(all, admin.Of[deadletter.Letter]{Node: p.Node, Value: d})
 		}
 		if n := len(p.Value.Items); p.Value.More && n > 0 {
 			last := p.Value.Items[n-1].Key()
 			end = min(cmp.Or(end, last), last)
 		}
 	}
-	slices.SortFunc(all, func(a, b admin.Of[plugins.DeadLetter]) int { return cmp.Compare(a.Value.Key(), b.Value.Key()) })
+	slices.SortFunc(all, func(a, b admin.Of[deadletter.Letter]) int { return cmp.Compare(a.Value.Key(), b.Value.Key()) })
 	for i, of := range all {
 		d := &of.Value
 		row := api.DeadLetter{
@@ -120,10 +121,9 @@ func (s *Service) hasOnlyLeftovers(kind, name string) bool {
 	})
 }
 
-func (s *Service) answerDeadLetters(q admin.Queries) {
-	own := s.cluster.Plugins
-	askDeadLetters.Answer(q, func(ctx context.Context, a deadLetterQuery) (*plugins.DeadLetterPage, error) {
-		page, err := own.DeadLetters(ctx, a.Kind, a.Name, a.After, a.Limit)
+func (s *Service) answerDeadLetters(q admin.Queries, own *deadletter.Store) {
+	askDeadLetters.Answer(q, func(ctx context.Context, a deadLetterQuery) (*deadletter.Page, error) {
+		page, err := own.List(ctx, a.Kind, a.Name, a.After, a.Limit)
 		if errors.Is(err, plugins.ErrNoConnector) {
 			return nil, nil
 		}
@@ -132,14 +132,14 @@ func (s *Service) answerDeadLetters(q admin.Queries) {
 	askRemoveDeadLetters.Answer(q, func(ctx context.Context, c deadLetterCommand) (r deadLetterResult, _ error) {
 		ctx, cancel := context.WithTimeout(ctx, admin.ChangeTimeout*3/4) // so that the caller still learns the count
 		defer cancel()
-		remove := own.DeleteDeadLetters
+		remove := own.Delete
 		switch {
 		case c.Retry && s.hasOnlyLeftovers(c.Kind, c.Name):
 			r.Found = true
 			r.Error = fmt.Sprintf("node %s has no such %s, so nothing would send them; configure it first", s.cluster.NodeName(), strings.ReplaceAll(c.Kind, "_", " "))
 			return r, nil
 		case c.Retry:
-			remove = own.RetryDeadLetters
+			remove = own.Retry
 		}
 		n, err := remove(ctx, c.Kind, c.Name, c.IDs)
 		if r.Count, r.Found = n, !errors.Is(err, plugins.ErrNoConnector); err != nil && r.Found {

@@ -10,17 +10,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
+
+func newService(c *admin.Cluster) *Service {
+	return New(c, deadletter.NewStore(c.Engine, c.Plugins.FormatDeadLetter, c.Log))
+}
 
 // A node may send fewer dead letters than were asked for, so a page must end where that node's part ends.
 func TestDeadLetterPagesMergeNodesInOrder(t *testing.T) {
 	c := admintest.New(t, "a@x", "b@x")
-	s := New(c.Cluster)
+	s := newService(c.Cluster)
 	for node, seconds := range map[string][]int64{"a@x": {1, 2, 3, 7}, "b@x": {4, 5, 6}} {
-		askDeadLetters.Answer(c.Views[node].Queries, func(_ context.Context, q deadLetterQuery) (*plugins.DeadLetterPage, error) {
-			page := &plugins.DeadLetterPage{Total: len(seconds)}
+		askDeadLetters.Answer(c.Views[node].Queries, func(_ context.Context, q deadLetterQuery) (*deadletter.Page, error) {
+			page := &deadletter.Page{Total: len(seconds)}
 			for _, at := range seconds {
-				if d := (plugins.DeadLetter{ID: fmt.Sprint(at), At: time.Unix(at, 0)}); d.Key() > q.After {
+				if d := (deadletter.Letter{ID: fmt.Sprint(at), At: time.Unix(at, 0)}); d.Key() > q.After {
 					page.Items = append(page.Items, d)
 				}
 			}
@@ -49,7 +54,7 @@ func TestDeadLetterPagesMergeNodesInOrder(t *testing.T) {
 }
 
 func TestUnknownConnector(t *testing.T) {
-	s := New(admintest.New(t, "a@x").Cluster)
+	s := newService(admintest.New(t, "a@x").Cluster)
 	_, listErr := s.DeadLetters(t.Context(), plugins.KindSink, "none", "", 0)
 	_, removeErr := s.RemoveDeadLetters(t.Context(), plugins.KindSink, "none", api.DeadLetterSelection{All: new(true)}, false)
 	controlErr := s.ControlConnector(t.Context(), plugins.KindSink, "none", api.ConnectorAction{Action: plugins.Start})

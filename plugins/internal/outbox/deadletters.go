@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
 // DeadLetterKeys returns the keys that limit the dead letters of a connector. prefix begins their names, such as
@@ -151,7 +152,7 @@ func (q *Queue) DeadLetter(from *engine.Outbox, m *engine.Message, why error, cf
 	q.deadMu.Lock()
 	err := ErrDeadLettersFull
 	if !q.deadLimits.keep || q.deadUsed() < 1 {
-		err = from.Sibling(q.dead.Name()).Transfer(plugins.NewDeadLetter(*m, reason, &q.retryIDs))
+		err = from.Sibling(q.dead.Name()).Transfer(deadletter.New(*m, reason, &q.retryIDs))
 	}
 	q.deadMu.Unlock()
 	if err != nil {
@@ -177,7 +178,7 @@ func OpenLocal(env plugins.Env, name, summary string) *Queue {
 
 // PutDeadLetter stores m as a dead letter, as an effect of d. It does not block.
 func (q *Queue) PutDeadLetter(d *engine.Derivation, m engine.Message, reason string) error {
-	return d.Put(q.dead, plugins.NewDeadLetter(m, reason, nil))
+	return d.Put(q.dead, deadletter.New(m, reason, nil))
 }
 
 var errDeadFull = errors.New("the dead-letter queue is full, so its oldest messages are dropped: retry or delete the dead letters, or raise store.max_bytes and any limit of the dead letters")

@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -57,7 +58,7 @@ func (r Records) LastDeletion(queue string) (id string) {
 // noteOf returns the outbox that has the note of the queue o. A bridge needs the note of o for its session.
 func noteOf(o *engine.Outbox) *engine.Outbox {
 	if strings.HasPrefix(o.Name(), plugins.QueueName(plugins.KindBridge, "")) {
-		return o.Sibling(plugins.DeadLetterQueue(o.Name()))
+		return o.Sibling(deadletter.QueueOf(o.Name()))
 	}
 	return o
 }
@@ -172,7 +173,7 @@ func (q *Queue) setAsideFirst(ctx context.Context, n int) bool {
 func (q *Queue) setAside(entries []engine.OutboxEntry) (n int, err error) {
 	var moved []uint64
 	for _, x := range entries {
-		if err = q.dead.Transfer(plugins.NewDeadLetter(x.Message, reasonOtherDestination, nil)); err != nil {
+		if err = q.dead.Transfer(deadletter.New(x.Message, reasonOtherDestination, nil)); err != nil {
 			break
 		}
 		moved = append(moved, x.Seq)

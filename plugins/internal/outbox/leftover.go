@@ -6,6 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
 // Leftovers are the queues of one kind of connector whose plugin is not loaded.
@@ -38,7 +39,7 @@ func (l Leftovers) Connectors() (all []plugins.Connector) {
 	for name, o := range l.queues {
 		i := o.Info()
 		c := plugins.Connector{Kind: l.kind, Name: name, State: plugins.StateRemoved, Queue: i.Len, QueueBytes: Size(o, i), Oldest: i.Oldest}
-		if dead := l.env.Engine.FindOutbox(plugins.DeadLetterQueue(o.Name())); dead != nil {
+		if dead := l.env.Engine.FindOutbox(deadletter.QueueOf(o.Name())); dead != nil {
 			c.DeadLetters = dead.Info().Len
 		}
 		if c.Queue+c.DeadLetters > 0 {

@@ -19,6 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
@@ -62,7 +63,7 @@ type Queue struct {
 
 	deadMu     sync.Mutex // held while a dead letter is added, and guards the next two fields
 	deadLimits deadLimits
-	retryIDs   plugins.RetryIDs
+	retryIDs   deadletter.RetryIDs
 
 	env    plugins.Env
 	alarms *engine.Alarms
@@ -86,7 +87,7 @@ type Queue struct {
 // Open returns the named queue, including the messages that it held when the node stopped. Until Limit and
 // ConfigureDeadLetters are called, the default limits apply to what is added.
 func Open(env plugins.Env, name string) *Queue {
-	o, dead := env.Engine.Outbox(name), env.Engine.Outbox(plugins.DeadLetterQueue(name))
+	o, dead := env.Engine.Outbox(name), env.Engine.Outbox(deadletter.QueueOf(name))
 	had, hadDead := o.Info(), dead.Info()
 	o.AllowPaging()
 	o.Limit(0, had.Bytes+o.DefaultMaxBytes())

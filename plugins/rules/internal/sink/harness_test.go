@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -25,7 +26,7 @@ type harness struct {
 	env      plugins.Env
 	set      *Set
 	settings Settings
-	letters  *plugins.Set
+	letters  *deadletter.Store
 	log      *testkit.Log
 }
 
@@ -39,7 +40,7 @@ func start(t testing.TB, s Settings) *harness {
 	testkit.Must(t, err)
 	stop := outbox.Go(func(ctx context.Context) { _ = e.Run(ctx) }) // it ends with the context
 	h := &harness{t: t, env: plugins.Env{Engine: e, Store: meta, Config: standalone(), Logger: log}, settings: s, log: lines}
-	h.set, h.letters = Open(h.env), plugins.NewSet(plugins.Options{Engine: e, Logger: log}, plugins.Descriptor{Name: "rules", FormatDeadLetter: FormatDeadLetter})
+	h.set, h.letters = Open(h.env), deadletter.NewStore(e, FormatDeadLetter, log)
 	t.Cleanup(func() {
 		h.set.Close()
 		testkit.Must(t, e.Close(context.Background()))
@@ -112,10 +113,10 @@ func (h *harness) awaitOutage(words string) {
 }
 
 // wantDeadLetters waits until the queue is empty, and checks that the reasons of the dead letters contain these words.
-func (h *harness) wantDeadLetters(reasons ...string) []plugins.DeadLetter {
+func (h *harness) wantDeadLetters(reasons ...string) []deadletter.Letter {
 	h.t.Helper()
 	h.awaitEmpty()
-	page, err := h.letters.DeadLetters(h.t.Context(), plugins.KindSink, "s", "", 100)
+	page, err := h.letters.List(h.t.Context(), plugins.KindSink, "s", "", 100)
 	testkit.Must(h.t, err)
 	if len(page.Items) != len(reasons) {
 		h.t.Fatalf("got %.2000s, want %q", fmt.Sprintf("%+v", page.Items), reasons)
@@ -130,7 +131,7 @@ func (h *harness) wantDeadLetters(reasons ...string) []plugins.DeadLetter {
 
 func (h *harness) retryDeadLetters() {
 	h.t.Helper()
-	_, err := h.letters.RetryDeadLetters(h.t.Context(), plugins.KindSink, "s", nil)
+	_, err := h.letters.Retry(h.t.Context(), plugins.KindSink, "s", nil)
 	testkit.Must(h.t, err)
 }
 

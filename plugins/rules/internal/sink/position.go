@@ -7,13 +7,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
 // maxSpans limits a position. Beyond it the oldest gap is closed, which is almost certainly one of rows that were dropped.
 const maxSpans = 1000
 
-const _ = uint(maxSpans - plugins.MaxRetrySeries) // no gap is ever closed in a series of retried rows
+const _ = uint(maxSpans - deadletter.MaxRetrySeries) // no gap is ever closed in a series of retried rows
 
 // position is the set of the row numbers of one series that a database has handled, as ascending spans with gaps between
 // them. Its text is of the form "1-500,502-900".

@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
 // Row is a result of a rule, with its origin.
@@ -71,11 +72,11 @@ func label(s string) string {
 // queuedRow.
 func (r *Row) appendProperties(p packet.Properties, series string, number uint64, nanoseconds int64, via string) packet.Properties {
 	var scratch [32]byte
-	p = p.AddUser(plugins.RowID, string(strconv.AppendUint(append(append(scratch[:0], series...), '-'), number, 10)))
+	p = p.AddUser(deadletter.RowID, string(strconv.AppendUint(append(append(scratch[:0], series...), '-'), number, 10)))
 	p = p.AddUser(timeProperty, string(strconv.AppendInt(scratch[:0], nanoseconds, 36)))
-	p = p.AddUser(plugins.RowClient, label(r.ClientID))
-	p = p.AddUser(plugins.RowRule, label(r.Rule))
-	p = p.AddUser(plugins.RowTopic, label(r.Topic))
+	p = p.AddUser(deadletter.RowClient, label(r.ClientID))
+	p = p.AddUser(deadletter.RowRule, label(r.Rule))
+	p = p.AddUser(deadletter.RowTopic, label(r.Topic))
 	if r.JSON != "" && (r.Index == 0 || r.mayHoldJSON()) {
 		p = p.AddUser(jsonProperty, r.JSON)
 	}
@@ -133,7 +134,7 @@ type queuedRow struct {
 func (r *queuedRow) readProperties(properties packet.Properties) {
 	for name, value := range properties.User() {
 		switch string(name) {
-		case plugins.RowID:
+		case deadletter.RowID:
 			r.id = string(value)
 		case timeProperty:
 			r.time, _ = strconv.ParseInt(string(value), 36, 64) // written by appendProperties
@@ -143,7 +144,7 @@ func (r *queuedRow) readProperties(properties packet.Properties) {
 			r.body = string(value)
 		case jsonProperty:
 			r.json = string(value)
-		case plugins.RowClient:
+		case deadletter.RowClient:
 			r.client = string(value)
 		}
 	}

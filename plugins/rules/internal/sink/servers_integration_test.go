@@ -20,6 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
 func TestPostgreSQL(t *testing.T) {
@@ -111,7 +112,7 @@ func testDatabase(t *testing.T, db *servertest.Server, kind, address, schema, bi
 		h.retryDeadLetters()
 		h.wantDeadLetters("small", "small", "small")
 		var copies []*engine.Message
-		dead := h.env.Engine.Outbox(plugins.DeadLetterQueue("sink/s"))
+		dead := h.env.Engine.Outbox(deadletter.QueueOf("sink/s"))
 		dead.Scan(func(x engine.OutboxEntry, _ bool) bool { copies = append(copies, x.Clone()); return true })
 		db.Exec("ALTER TABLE retried DROP CONSTRAINT small")
 		h.retryDeadLetters()

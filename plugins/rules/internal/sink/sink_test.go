@@ -20,6 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
 func TestHTTP(t *testing.T) {
@@ -68,7 +69,7 @@ func TestRowsOfOneInputAreSmall(t *testing.T) {
 	for r.Index = range 500 {
 		testkit.Must(t, h.putRow(r))
 	}
-	origin := packet.Properties{}.AddUser(plugins.RowRule, r.Rule).AddUser(plugins.RowTopic, r.Topic)
+	origin := packet.Properties{}.AddUser(deadletter.RowRule, r.Rule).AddUser(deadletter.RowTopic, r.Topic)
 	if size := int(h.state().QueueBytes)/500 - len(origin); size > 150 {
 		t.Errorf("a row takes %d bytes besides its rule and topic", size)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
@@ -197,7 +198,7 @@ func (w *sqlWriter) writesSingly() bool {
 
 // skip adds a dead letter to the next position, where it would otherwise leave a gap. Beyond maxSpans, it does leave one.
 func (w *sqlWriter) skip(r *queuedRow) {
-	if plugins.IsRetryID(r.series) { // the row keeps this ID for its next retry
+	if deadletter.IsRetryID(r.series) { // the row keeps this ID for its next retry
 		return
 	}
 	if p := w.skipped[r.series]; len(p) < maxSpans && (len(w.skipped) < maxSpans || p != nil) {

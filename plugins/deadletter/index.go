@@ -1,4 +1,4 @@
-package plugins
+package deadletter
 
 import (
 	"context"
@@ -9,59 +9,59 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// deadLetterIndexes has an index for each outbox that has been listed.
-type deadLetterIndexes struct {
+// indexes has an index for each outbox that has been listed.
+type indexes struct {
 	mu       sync.Mutex
-	byOutbox map[*engine.Outbox]*deadLetterIndex
+	byOutbox map[*engine.Outbox]*index
 }
 
-func (x *deadLetterIndexes) of(dead *engine.Outbox) *deadLetterIndex {
+func (x *indexes) of(dead *engine.Outbox) *index {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.byOutbox == nil {
-		x.byOutbox = map[*engine.Outbox]*deadLetterIndex{}
+		x.byOutbox = map[*engine.Outbox]*index{}
 	}
 	if x.byOutbox[dead] == nil {
-		x.byOutbox[dead] = new(deadLetterIndex)
+		x.byOutbox[dead] = new(index)
 	}
 	return x.byOutbox[dead]
 }
 
-// A deadLetterIndex lets a list read only the part of an outbox that it shows. The outbox is not quite in the order of the keys,
+// An index lets a list read only the part of an outbox that it shows. The outbox is not quite in the order of the keys,
 // because dead letters arrive from other nodes, and clocks are set.
-type deadLetterIndex struct {
+type index struct {
 	mu      sync.Mutex // held during a search; guards the fields below
-	blocks  []deadLetterBlock
+	blocks  []block
 	indexed uint64 // the last sequence number that the blocks cover
 }
 
-// A deadLetterBlock is a range of sequence numbers, with the bounds of its keys. A removal leaves those bounds valid.
-type deadLetterBlock struct {
+// A block is a range of sequence numbers, with the bounds of its keys. A removal leaves those bounds valid.
+type block struct {
 	first, last     uint64
 	lowest, highest string
 	count           int // when it was indexed; 0 once it is known to be empty
 }
 
-// deadLetterBlockSize is the number of dead letters up to which a block takes further ones.
-const deadLetterBlockSize = 256
+// blockSize is the number of dead letters up to which a block takes further ones.
+const blockSize = 256
 
-func deadLetterKey(x engine.OutboxEntry) string {
-	h, _ := openDeadLetter(x)
-	return (&DeadLetter{ID: h.ID, At: h.At}).Key()
+func keyOf(x engine.OutboxEntry) string {
+	h, _ := open(x)
+	return (&Letter{ID: h.ID, At: h.At}).Key()
 }
 
 // extend indexes the dead letters that have arrived since its last call. An error leaves what it has done.
-func (ix *deadLetterIndex) extend(ctx context.Context, dead *engine.Outbox) error {
+func (ix *index) extend(ctx context.Context, dead *engine.Outbox) error {
 	for batch, err := range dead.Batches(ctx, ix.indexed) {
 		if err != nil {
 			return err
 		}
-		if n := len(ix.blocks); n == 0 || ix.blocks[n-1].count >= deadLetterBlockSize {
-			ix.blocks = append(ix.blocks, deadLetterBlock{first: batch[0].Seq, lowest: deadLetterKey(batch[0])})
+		if n := len(ix.blocks); n == 0 || ix.blocks[n-1].count >= blockSize {
+			ix.blocks = append(ix.blocks, block{first: batch[0].Seq, lowest: keyOf(batch[0])})
 		}
 		b := &ix.blocks[len(ix.blocks)-1]
 		for _, x := range batch {
-			key := deadLetterKey(x)
+			key := keyOf(x)
 			b.last, b.lowest, b.highest = x.Seq, min(b.lowest, key), max(b.highest, key)
 		}
 		b.count, ix.indexed = b.count+len(batch), b.last
@@ -70,7 +70,7 @@ func (ix *deadLetterIndex) extend(ctx context.Context, dead *engine.Outbox) erro
 }
 
 // read calls visit for each dead letter of the block.
-func (b *deadLetterBlock) read(ctx context.Context, dead *engine.Outbox, visit func(engine.OutboxEntry)) error {
+func (b *block) read(ctx context.Context, dead *engine.Outbox, visit func(engine.OutboxEntry)) error {
 	for batch, err := range dead.Batches(ctx, b.first-1) {
 		if err != nil {
 			return err
@@ -89,13 +89,13 @@ func (b *deadLetterBlock) read(ctx context.Context, dead *engine.Outbox, visit f
 }
 
 // list returns the first dead letters whose keys are greater than after, and whether further ones follow.
-func (ix *deadLetterIndex) list(ctx context.Context, dead *engine.Outbox, after string, limit int, describe func(engine.OutboxEntry) DeadLetter) (items []DeadLetter, more bool, err error) {
+func (ix *index) list(ctx context.Context, dead *engine.Outbox, after string, limit int, describe func(engine.OutboxEntry) Letter) (items []Letter, more bool, err error) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
 	if err := ix.extend(ctx, dead); err != nil {
 		return nil, false, err
 	}
-	defer func() { ix.blocks = slices.DeleteFunc(ix.blocks, func(b deadLetterBlock) bool { return b.count == 0 }) }()
+	defer func() { ix.blocks = slices.DeleteFunc(ix.blocks, func(b block) bool { return b.count == 0 }) }()
 	var oldest uint64
 	for batch := range dead.Batches(ctx, 0) {
 		if len(batch) > 0 { // otherwise reading the blocks reports the error
@@ -103,7 +103,7 @@ func (ix *deadLetterIndex) list(ctx context.Context, dead *engine.Outbox, after 
 		}
 		break
 	}
-	var candidates []*deadLetterBlock
+	var candidates []*block
 	for i := range ix.blocks {
 		if b := &ix.blocks[i]; b.last < oldest {
 			b.count = 0
@@ -111,10 +111,10 @@ func (ix *deadLetterIndex) list(ctx context.Context, dead *engine.Outbox, after 
 			candidates = append(candidates, b)
 		}
 	}
-	slices.SortFunc(candidates, func(a, b *deadLetterBlock) int { return strings.Compare(a.lowest, b.lowest) })
+	slices.SortFunc(candidates, func(a, b *block) int { return strings.Compare(a.lowest, b.lowest) })
 	type keyed struct {
 		key string
-		DeadLetter
+		Letter
 	}
 	var found []keyed
 	end := "" // once the page is full: the first key that it has no room for
@@ -137,13 +137,13 @@ func (ix *deadLetterIndex) list(ctx context.Context, dead *engine.Outbox, after 
 		}
 		slices.SortFunc(found, func(a, b keyed) int { return strings.Compare(a.key, b.key) })
 		for i, size := 0, 0; i < len(found); i++ {
-			if size += len(found[i].Payload) + len(found[i].Topic); i+1 < len(found) && (i+1 >= limit || size >= maxDeadLetterPage) {
+			if size += len(found[i].Payload) + len(found[i].Topic); i+1 < len(found) && (i+1 >= limit || size >= maxPage) {
 				found, end, more = found[:i+1], found[i+1].key, true
 			}
 		}
 	}
 	for _, k := range found {
-		items = append(items, k.DeadLetter)
+		items = append(items, k.Letter)
 	}
 	return items, more, nil
 }

@@ -1,4 +1,4 @@
-package plugins
+package deadletter
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 // Dead letters of a drained node arrive behind newer ones.
@@ -25,15 +26,15 @@ func TestDeadLettersAreListedByTime(t *testing.T) {
 	defer cancel()
 	running.Go(func() { _ = e.Run(ctx) }) // Close reports a failure
 	defer func() { testkit.Must(t, e.Close(context.Background())) }()
-	s, dead := NewSet(Options{Engine: e, Logger: log, Say: log}), e.Outbox(DeadLetterQueue("bridge/b"))
+	s, dead := NewStore(e, func(string, *engine.Message) {}, log), e.Outbox(QueueOf("bridge/b"))
 	var letters []*engine.Message
 	for i := range 3000 {
-		letters = append(letters, NewDeadLetter(engine.Message{Topic: "t", Payload: fmt.Append(nil, i)}, "why", nil))
+		letters = append(letters, New(engine.Message{Topic: "t", Payload: fmt.Append(nil, i)}, "why", nil))
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	list := func() (ids []string) {
 		for after, more := "", true; more; {
-			page, err := s.DeadLetters(t.Context(), KindBridge, "b", after, 100+random.IntN(400))
+			page, err := s.List(t.Context(), plugins.KindBridge, "b", after, 100+random.IntN(400))
 			testkit.Must(t, err)
 			for _, d := range page.Items {
 				if d.Key() <= after {
@@ -55,7 +56,7 @@ func TestDeadLettersAreListedByTime(t *testing.T) {
 		list()
 	}
 	ids := list()
-	if n, err := s.DeleteDeadLetters(t.Context(), KindBridge, "b", ids[500:2000]); n != 1500 || err != nil {
+	if n, err := s.Delete(t.Context(), plugins.KindBridge, "b", ids[500:2000]); n != 1500 || err != nil {
 		t.Fatalf("deleted %d: %v", n, err)
 	}
 	if !slices.Equal(list(), slices.Delete(ids, 500, 2000)) {

@@ -175,6 +175,9 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 
 // updateAlarms logs and raises alarms for members that are down, forgets removed members, and clears alarms that no
 // longer apply. It reports whether a later call may have more to do.
+//
+// Each call derives the alarms from the present state. It collects that state under c.mu, and changes the alarms after releasing the
+// lock.
 func (c *Cluster) updateAlarms() (pending bool) {
 	now := time.Now()
 	members := map[string]bool{}
@@ -203,14 +206,18 @@ func (c *Cluster) updateAlarms() (pending bool) {
 		x := status{name: p.name}
 		isRefusing := failing && p.advice != ""
 		isRestarting := p.logged <= loggedShutdown && !isRefusing && p.isRestarting(now, grace)
+		// A node that is no longer a member keeps the empty status, which clears its alarms.
 		if members[id] {
+			// A member that other nodes reach is not down. Once it is logged as down, only a broken link or its own response ends
+			// that.
 			x.down = failing && (p.logged == loggedDown || !c.isReachedByPeer(id)) && !c.isOnlyLinkBroken(id, p)
 			x.disk, x.aside = c.peerDiskWait(p), c.isAside(id)
 			x.broken, x.slow = c.describeLink(id, p)
 		}
 		switch {
-		case !members[id] || p.name == "" || x.down != failing:
-		case isRestarting && failing:
+		case !members[id] || p.name == "": // there is nothing to log about
+		case x.down != failing: // other nodes still reach it
+		case isRestarting && failing: // a graceful shutdown raises no alarm during the grace period
 			x.down = false
 			p.logShutdown(c.log)
 		case isRestarting: // it is still stopping, or already starting
@@ -221,7 +228,7 @@ func (c *Cluster) updateAlarms() (pending bool) {
 			x.outage = p.describeOutage()
 		}
 		all = append(all, x)
-		if !members[id] && !p.polling {
+		if !members[id] && !p.polling { // a poll in flight owns the stream
 			p.closeStream()
 			delete(c.peers, id)
 		}
@@ -254,6 +261,7 @@ func (c *Cluster) updateAlarms() (pending bool) {
 	}
 	c.reportMetadataDamage()
 	c.updateStaleness() // the member that was ahead may have been removed
+	// Both calls clear expired alarms, so neither may be skipped by a short circuit.
 	refused, recent := c.expireRefusalAlarm(now), c.updateIncidents(now)
 	return refused || recent || len(all) > 0
 }

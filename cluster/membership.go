@@ -104,6 +104,8 @@ func (c *Cluster) isSettled() bool {
 // reconcile takes the next step toward a working membership: joining or forming a cluster, updating this node's record
 // and, on the leader, maintaining the other members. The note says what the node is waiting for. The caller holds
 // membershipMu.
+//
+// Each call starts from the metadata and the marker files, so a step that has failed or was interrupted by a restart is taken again.
 func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -114,7 +116,7 @@ func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 	switch {
 	case !s.IsMember() && c.unreviewed.Load():
 		return "", nil // the node has been reset, and must not join under its old ID
-	case !s.IsMember() && c.hasMarker(joiningFile):
+	case !s.IsMember() && c.hasMarker(joiningFile): // a join that has begun takes precedence over discovery
 		return c.resumeJoin(ctx)
 	case !s.IsMember() && len(s.Members()) > 0 && !c.rejoining.Load():
 		// The node has received its own removal, or has yet to receive its admission. A removed node has lost its home and its plugins,
@@ -129,6 +131,7 @@ func (c *Cluster) reconcile(ctx context.Context) (note string, err error) {
 	case !s.HasLeader():
 		return c.diagnoseNoLeader(ctx), nil
 	}
+	// From here on, the node is a member and has a leader, so any join or rejoin is complete.
 	if err := c.removeMarker(joiningFile); err != nil {
 		return "", err
 	}

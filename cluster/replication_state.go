@@ -116,7 +116,10 @@ func (c *Cluster) findSilent(ctx context.Context) (silent map[string]bool, state
 	return silent, states
 }
 
-// replication does not count on the silent members. The states take precedence over those of the heartbeats.
+// replication implements [Cluster.Replication]. It counts the silent members as unable to write, and the given states take
+// precedence over those in the heartbeats.
+//
+// SafeToStop is true only if no check finds a reason against it, and a state that cannot be confirmed is such a reason.
 func (c *Cluster) replication(silent map[string]bool, states map[string]gate.State) Replication {
 	s := c.store.Load()
 	out := Replication{Setting: c.o.Replication().Copies, Adoptions: c.adoptions.Load(), Retirements: c.retirements.Load()}
@@ -126,6 +129,7 @@ func (c *Cluster) replication(silent map[string]bool, states map[string]gate.Sta
 	}
 	v, members := s.View(), s.Members()
 	out.Copies, _ = copiesFor(out.Setting, len(members))
+	// A member that is up helps a quorum only if it can also write.
 	racks, up, writable := map[string]string{}, map[string]bool{}, map[string]bool{}
 	for _, m := range members {
 		racks[m.ID], up[m.ID] = m.Rack, m.ID == c.self || c.isAlive(m.ID)
@@ -134,7 +138,7 @@ func (c *Cluster) replication(silent map[string]bool, states map[string]gate.Sta
 	serving := v.HomeLiveness()
 	for _, id := range s.HomeIDs() {
 		row, found := v.Home(id)
-		if !found {
+		if !found { // a home without a row has one copy, on its owner
 			row = raftstore.Home{ID: id, Owner: id, Host: id, Copies: []raftstore.Copy{{Node: id, Voter: true}}}
 		}
 		h := HomeStatus{ID: id, Owner: c.nameOf(row.Owner), Term: row.Term, State: HomeServing, Local: row.Host == c.self}
@@ -146,10 +150,11 @@ func (c *Cluster) replication(silent map[string]bool, states map[string]gate.Sta
 			h.State = HomeAdopted
 		case row.Adopted:
 			h.State = HomeAdopting
+		// The metadata marks the home down, or this node does not reach its owner and no broken link explains that.
 		case !isUp && serving.Epoch > 0, !up[row.Owner] && !c.isBehindBrokenLink(row.Owner):
 			h.State = HomeDown
 		}
-		var current []string
+		var current []string // the voters that are up to date and can write
 		lag := c.lagOf(row)
 		for _, k := range row.Copies {
 			status := CopyStatus{Node: c.nameOf(k.Node), Rack: racks[k.Node], Role: CopyLearner, Up: up[k.Node], Lag: lag[k.Node]}
@@ -166,7 +171,8 @@ func (c *Cluster) replication(silent map[string]bool, states map[string]gate.Sta
 		h.UnderReplicated = out.Copies > 1 && len(current) < out.Copies
 		out.Homes = append(out.Homes, h)
 		if reason := c.stopHazard(row, current); reason != "" && len(members) > 1 {
-			out.addReason(reason, len(row.Voters()) > 2)
+			mayPass := len(row.Voters()) > 2 // a quorum of one or two voters always needs this node
+			out.addReason(reason, mayPass)
 		}
 	}
 	slices.SortFunc(out.Homes, func(a, b HomeStatus) int { return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.ID, b.ID)) })

@@ -85,6 +85,9 @@ func (r *Replicator) setCopies(h *hosted, nodes []string) error {
 }
 
 // placeCopies returns the nodes that should store a hosted journal.
+//
+// If it finds no placement that includes this node and has enough nodes, it returns the present holders. A cluster that has become
+// too small loses copies only after shrinkDelay, or when a holder has been removed.
 func (r *Replicator) placeCopies(ctx context.Context, h *hosted, st replica.Status) []string {
 	h.absent = ""
 	holders := h.placed // a placement in progress is not reconsidered
@@ -94,13 +97,17 @@ func (r *Replicator) placeCopies(ctx context.Context, h *hosted, st replica.Stat
 	}
 	// A replacement swaps the member records in one step, after it has joined. So the records are read before the members.
 	lacksRecord := func(node string) bool { _, found := r.s.MemberRecord(node); return !found }
-	removed := !h.tooSmall.IsZero() && slices.ContainsFunc(holders, lacksRecord) && r.s.Sync(ctx) && slices.ContainsFunc(holders, lacksRecord)
+	seemsRemoved := !h.tooSmall.IsZero() && slices.ContainsFunc(holders, lacksRecord)
+	removed := seemsRemoved && r.s.Sync(ctx) && slices.ContainsFunc(holders, lacksRecord) // the local metadata may be outdated
 	settings, members := r.c.o.Replication(), r.s.Members()
 	_, n := copiesFor(settings.Copies, len(members))
 	if h.home.guest { // it stays adoptable until it is retired
 		n = max(n, 3)
 	}
-	if _, ideal := copiesFor(settings.Copies, 5); n >= len(holders) || n == ideal {
+	// The delay does not apply if the setting itself asks for fewer copies, as it would in a cluster of any size.
+	_, ideal := copiesFor(settings.Copies, 5)
+	lacksMembers := n < len(holders) && n != ideal
+	if !lacksMembers {
 		h.tooSmall = time.Time{}
 	} else if h.tooSmall.IsZero() {
 		h.tooSmall = time.Now()
@@ -120,7 +127,8 @@ func (r *Replicator) placeCopies(ctx context.Context, h *hosted, st replica.Stat
 	}
 	nodes := place(h.id, r.c.self, n, candidates)
 	// A new home serves nobody until it has copies, so it takes a third node that is down.
-	if len(nodes) == 2 && n > 2 && h.needsVoter && time.Since(r.opened) > downAfter*r.c.o.Heartbeat {
+	lacksThirdNode := len(nodes) == 2 && n > 2
+	if lacksThirdNode && h.needsVoter && time.Since(r.opened) > downAfter*r.c.o.Heartbeat {
 		if i := slices.IndexFunc(candidates, func(k candidate) bool { return !slices.Contains(nodes, k.id) }); i >= 0 {
 			h.absent = candidates[i].id
 			nodes = append(nodes, h.absent)
@@ -134,6 +142,8 @@ func (r *Replicator) placeCopies(ctx context.Context, h *hosted, st replica.Stat
 }
 
 // describeCopies returns the copies of a hosted journal for its row in the metadata.
+//
+// A change of the result costs a write of the metadata, so short lags and the steps of a change are left out. A lost copy never is.
 func (r *Replicator) describeCopies(h *hosted, st replica.Status, stored raftstore.Home) []raftstore.Copy {
 	if len(st.Copies) == 0 {
 		return []raftstore.Copy{{Node: r.c.self, Voter: true}}
@@ -148,7 +158,8 @@ func (r *Replicator) describeCopies(h *hosted, st replica.Status, stored raftsto
 	// A copy that lags can still vote, so it is reported only after a delay. One that is lost is reported at once.
 	lost := map[string]bool{}
 	for i, k := range st.Copies {
-		if k.Lost && k.Voter || i > 0 && st.Copies[i-1].Node == k.Node { // it is being replaced
+		isBeingReplaced := i > 0 && st.Copies[i-1].Node == k.Node // such a node is listed twice
+		if k.Lost && k.Voter || isBeingReplaced {
 			lost[k.Node] = true
 		}
 	}
@@ -157,16 +168,20 @@ func (r *Replicator) describeCopies(h *hosted, st replica.Status, stored raftsto
 		// A reserved vote that its node has not taken would make the home appear to have a copy there.
 		row := raftstore.Copy{Node: k.Node, Voter: k.Voter && (!k.Vacant || slices.Contains(stored.Voters(), k.Node))}
 		wasCurrent := slices.Contains(stored.Copies, row)
-		if lost[k.Node] || k.Voter && k.Uninformed && !wasCurrent {
+		mayNotKnowOfVote := k.Voter && k.Uninformed && !wasCurrent // it cannot campaign until it knows
+		if lost[k.Node] || mayNotKnowOfVote {
 			row.Behind = true
 		} else if !k.Current && k.Node != r.c.self {
-			if lagging[k.Node] = h.lagging[k.Node]; lagging[k.Node].IsZero() {
+			lagging[k.Node] = h.lagging[k.Node]
+			if lagging[k.Node].IsZero() {
 				lagging[k.Node] = now
 			}
+			// The delay spares only a copy that the row already lists as current.
 			row.Behind = !wasCurrent || now.Sub(lagging[k.Node]) > behindDelay
 		}
 		copies = append(copies, row)
 	}
+	// The new map lacks the copies that have caught up, so their next lag gets the whole delay.
 	h.lagging = lagging
 	if len(lost) > 0 {
 		h.unsettled = time.Time{} // the delay below starts when the new copy has become a voter

@@ -47,6 +47,9 @@ type vacancy struct {
 }
 
 // considerAdoption starts a guest on a local copy if its home is lost and it is this node's turn.
+//
+// It is called repeatedly, and the vacancy remembers how far the wait has come. The owner gets its grace period first, then the
+// voters try in turn, and a tiebreaker tries last.
 func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 	v := r.s.View()
 	row, found := v.Home(st.Home)
@@ -57,7 +60,8 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 		}
 		v = r.s.View()
 	}
-	if r.isServed(v, row) || !found || row.Retired || v.Liveness().Epoch == 0 || !row.Adopted && !row.Replicated() {
+	isAdoptable := found && !row.Retired && (row.Adopted || row.Replicated())
+	if r.isServed(v, row) || !isAdoptable || v.Liveness().Epoch == 0 {
 		delete(r.vacancies, st.Home)
 		return
 	}
@@ -77,6 +81,7 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 	if vac.due.IsZero() {
 		vac.due = now
 	}
+	// An adoption whose load makes progress has not stalled, however long it takes.
 	stalledFor := min(now.Sub(vac.due), now.Sub(vac.advanced))
 	if stalledFor > alarmHeartbeats*r.c.o.Heartbeat {
 		r.listClients(ctx, row, st, vac)
@@ -86,18 +91,22 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 	}
 	// The voters take turns, so that they do not disturb each other's elections.
 	turn := 2 * r.c.o.Heartbeat
-	if now.Sub(vac.due) < time.Duration(r.rankFor(row))*turn || now.Sub(vac.tried) < turn/2 || !r.own.home.open.Load() {
+	awaitsTurn := now.Sub(vac.due) < time.Duration(r.rankFor(row))*turn
+	hasJustTried := now.Sub(vac.tried) < turn/2
+	if awaitsTurn || hasJustTried || !r.own.home.open.Load() {
 		return
 	}
-	vac.tried, vac.why = now, nil
-	if vac.why = r.checkAdoptable(st); vac.why != nil {
+	vac.tried = now
+	vac.why = r.checkAdoptable(st)
+	if vac.why != nil {
 		if errors.Is(vac.why, errCopyDamaged) && now.Sub(vac.due) > stalledHeartbeats*r.c.o.Heartbeat {
 			r.withdrawVote(ctx, row)
 		}
 		return
 	}
-	if r.isStranded(ctx, st.Home) {
-		if vac.why = r.copies.Force(st.Home); vac.why != nil {
+	if r.isStranded(ctx, st.Home) { // no election can succeed, so the home continues from this copy alone
+		vac.why = r.copies.Force(st.Home)
+		if vac.why != nil {
 			return
 		}
 		r.noteForced(st.Home)
@@ -107,7 +116,8 @@ func (r *Replicator) considerAdoption(ctx context.Context, st replica.Status) {
 	r.mu.Unlock()
 	r.background.Go(func() {
 		err := r.host(ctx, row)
-		if errors.Is(err, replica.ErrHosted) || errors.Is(err, replica.ErrNotVoter) || err != nil && r.isTiebreakerHome(row.ID) {
+		isHarmless := errors.Is(err, replica.ErrHosted) || errors.Is(err, replica.ErrNotVoter) || err != nil && r.isTiebreakerHome(row.ID)
+		if isHarmless {
 			r.c.log.Debug("home not adopted", "home", row.ID, "err", err)
 		} else if err != nil && ctx.Err() == nil {
 			r.logFailure("cannot complete the adoption of a home", row.ID, err)

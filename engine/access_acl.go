@@ -27,6 +27,8 @@ const maxCachedTopicLen = 4096
 // allowed reports whether the client may perform the action on the topic. It checks the superuser flag, the zone's
 // EnableACL, the cache, the chain and Settings.ACLNoMatch, in that order. If an ACL source has to be queried first or
 // has failed, allowed returns false and sets b.unknown to the lookup.
+//
+// Only a complete decision is cached, and no longer than the answers that it rests on are valid.
 func (c *Conn) allowed(b *Batch, action Action, topic string, options permission.Options) bool {
 	e := b.e
 	if c.bypassesRules() {
@@ -35,12 +37,16 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options permission
 	settings := e.settings.Load()
 	cfg := &settings.ACLCache
 	cached := cfg.Enabled && cfg.Size > 0
+	// The counter is read before the decision, so a change that arrives meanwhile invalidates what is remembered below.
 	r, changes := permission.Request{Name: topic, Action: action, Options: options}, e.aclChanges.Load()
-	if p := &b.permit; p.conn == c && cached && p.generation == c.acl.Generation() && p.changes == changes && p.request == r {
+	p := &b.permit
+	hasPermit := p.conn == c && cached && p.generation == c.acl.Generation() && p.changes == changes && p.request == r
+	if hasPermit {
 		return true
 	}
 	loginRules := c.login().rules
 	if loginRules == nil && len(e.authorizers.get()) == 0 {
+		// Without any rules, the default decides. It never opens the topics of a tenant to a client that has no tenant.
 		return (settings.ACLNoMatch == Allow && (c.tenant != nil || !e.tenants.reserves(topic))) || action == ActionReplay
 	}
 	next := permit{conn: c, request: r, changes: changes}
@@ -72,6 +78,7 @@ func (c *Conn) allowed(b *Batch, action Action, topic string, options permission
 	if !cached || len(topic) > maxCachedTopicLen {
 		return allow
 	}
+	// A decision that needs no source and only cheap rules is made again, and takes no room in the cache.
 	policy := e.policy()
 	switch isCheap := !b.answers.IsUsed && policy.HasCheapRules(loginRules); {
 	case !isCheap:

@@ -239,6 +239,9 @@ func (p *plan) reviewSuspended(u *subReview, f finding) {
 }
 
 // reviewActive suspends u, a subscription of a connected client, if the rules deny it.
+//
+// Only a final denial suspends. In doubt, the subscription keeps its state, and p.holds may stop the deliveries until the sources
+// have answered. The function changes only p and u; plan.apply carries the result out.
 func (p *plan) reviewActive(u *subReview, f finding) {
 	e, demands := p.s.e, p.scrutiny
 	p.refreshAt = earliest(p.refreshAt, f.refreshAt)
@@ -252,6 +255,7 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 	if losesPart && (isExcused || !f.isFinal() || e.lacksRules()) {
 		f.allowed = false
 	}
+	// Once the rules have certainly allowed an assigned subscription, it has no excuse at a later denial.
 	u.isAllowed = wasAllowed || f.allowed && f.isFinal()
 
 	// The sources may never have been asked about the originals of copies.
@@ -274,15 +278,16 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 		if !isUnconfirmed {
 			u.to = subActive
 		}
-		if f.allowed && !f.missing {
+		if f.allowed && !f.missing { // the parts change only if no answer is missing
 			u.toParts = f.parts
 		}
 	case e.lacksRules():
 		// The chain may deny everything as a precaution, which is no reason to suspend anything.
-		p.holds, p.retries = p.holds || demands.isNewLogin || u.matchesCopies(), true
+		p.holds = p.holds || demands.isNewLogin || u.matchesCopies()
+		p.retries = true
 	case f.isFinal():
 		u.to, u.isAllowed = subSuspended, false
-		p.polls = p.polls || f.usesSource && demands.polls
+		p.polls = p.polls || f.usesSource && demands.polls // the source may allow it again without an event
 	case mayAsk:
 		// An outdated answer suspends nothing while its source can replace it, and a missing one never does. Deliveries stop
 		// only if the denial is new, and not merely because the source has not been asked yet.

@@ -309,11 +309,15 @@ func (v sessionView) surveyBacklog(p *permission.Permissions, now int64) backlog
 
 // reviewBacklog follows a reconcile of a connected client that may have kept messages. It begins or ends the wait, and schedules the
 // next look at it. No lock is held.
+//
+// Kept messages are dropped only if they still block an allowed one, and the plan has confirmed their denial after the same wait
+// ended.
 func (p *plan) reviewBacklog(b *Batch) {
 	s, dropped := p.s, 0
 	var x backlogSurvey
 	s.update(b, func(r recordEdit) {
 		permissions := s.permissions.Load()
+		// The plan says nothing about another connection, and permissions that wait cannot judge the queue.
 		if s.conn.Load() != p.conn || r.hasEnded() || permissions.IsWaiting() {
 			return
 		}
@@ -321,6 +325,7 @@ func (p *plan) reviewBacklog(b *Batch) {
 		at := s.blockedAt()
 		// What was found behind the kept messages earlier may have moved to disk since.
 		blocks := x.blocks || x.hasPages && (at != 0 || s.stall() == stallBlocking)
+		// A wait that has begun again since the plan was made has another instant.
 		isConfirmed := at != 0 && at == p.confirmedFor
 
 		state := s.stall()
@@ -329,14 +334,15 @@ func (p *plan) reviewBacklog(b *Batch) {
 			dropped, state = s.dropKept(r.sessionEdit, permissions, waitedCause), notStalled
 			x = backlogSurvey{isComplete: r.status().moving == nil}
 		case x.isStalled && blocks:
-			state, at = stallBlocking, cmp.Or(at, b.now)
+			state, at = stallBlocking, cmp.Or(at, b.now) // a wait in progress continues
 		case x.isStalled && x.hasPages && p.hasActive && state != stallHarmless:
-			state, p.scans = stallNoticed, true
+			state, p.scans = stallNoticed, true // only a scan can tell whether the pages have an allowed message
 		case x.isStalled:
 			state = stallHarmless
 		case x.isComplete:
 			state = notStalled
 		}
+		// An incomplete survey may have missed the blocking message, so it cannot end the wait.
 		if x.isComplete && (x.kept == 0 || !blocks) {
 			at = 0
 		}

@@ -47,6 +47,7 @@ type ProbeResult struct {
 // ProbeLogin runs the steps of a real login on a listener. It creates no session, calls no hook, and changes no counter. It ignores
 // whether the engine accepts clients at the moment. It may block until ctx is done.
 func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
+	// The steps below mirror handleConnect and admit, and use the same checks. A new check there belongs here too.
 	c := l.imaginaryConn(p.Conn)
 	hs := &handshake{connect: packet.Connect{
 		Version: packet.V5, CleanStart: true, ClientID: p.ClientID,
@@ -83,9 +84,11 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 			out.Authenticator = out.Steps[len(out.Steps)-1].Name
 		}
 	}
-	if hs.anonymous = d.Result == Ignore; hs.anonymous {
+	hs.anonymous = d.Result == Ignore
+	if hs.anonymous {
 		step := c.traceAnonymous(hs)
-		if out.Steps = append(out.Steps, step); step.Decision.Result == Deny {
+		out.Steps = append(out.Steps, step)
+		if step.Decision.Result == Deny {
 			d = step.Decision
 		}
 	}
@@ -94,6 +97,7 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 		return out
 	}
 
+	// The login may change the names, so the bans are checked again afterward.
 	sentID, sentUsername := r.ClientID, r.Username
 	if code := c.applyNames(hs, &d); code == packet.ClientIdentifierNotValid {
 		return refuse("limits", code)

@@ -289,12 +289,15 @@ const maxRemaining = (1<<32 - 1) * int64(time.Second)
 
 // addDelivery adds a delivery as if the session's previous home had forwarded it, so it keeps its packet identifier. An
 // outbox combines the messages of several nodes, and numbers them anew. So does a stream that has recorded a message meanwhile.
+//
+// An expired message is left out, except that a QoS 2 delivery that was sent keeps its PUBREL. No limit of the queue applies.
 func (r *Restore) addDelivery(b *Batch, x *BackupItem) {
 	s, k := r.current, &b.fanout
 	t := linkproto.Transfer{Kind: linkproto.Queued, Seq: x.Delivery.Seq, QoS: x.Delivery.QoS, Retain: x.Delivery.Retain, IDs: x.Delivery.IDs}
 	if x.Sent && s.kind != kindOutbox {
 		t.Kind = linkproto.Sent
 	}
+	// A numbered message appears once in the backup, and the sessions that had it share it again.
 	var m *refMessage
 	shared := x.Delivery.Message != 0 && s.kind != kindOutbox
 	switch n := x.Delivery.Message; {
@@ -327,7 +330,7 @@ func (r *Restore) addDelivery(b *Batch, x *BackupItem) {
 		group = s.groupNamed(x.Delivery.Share)
 	}
 	s.edit(b, func(q sessionEdit) {
-		renumber := t.Seq == 0 || t.Seq > q.newest()
+		renumber := t.Seq == 0 || t.Seq > q.newest() // the session could later assign such a number again
 		switch {
 		case q.hasEnded() || s.persisted.Load() == nil:
 			r.counts.Dropped++
@@ -341,7 +344,8 @@ func (r *Restore) addDelivery(b *Batch, x *BackupItem) {
 		case t.Kind != linkproto.Recorded:
 			r.counts.Queued++
 		}
-		if renumber = renumber && t.QoS > 0; s.kind.has(hasOffsets) {
+		renumber = renumber && t.QoS > 0
+		if s.kind.has(hasOffsets) { // offsets must ascend
 			_, last := q.offsets()
 			renumber = renumber || t.Seq <= last
 		}

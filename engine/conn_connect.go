@@ -399,6 +399,8 @@ func (hs *handshake) lacksVerifiedName(d *Decision) bool {
 }
 
 // refuse sends a CONNACK with a failure code and closes the connection [MQTT-3.2.2-5] [MQTT-3.2.2-7].
+//
+// The refusal is reported to the hooks and the log even if no CONNACK can be sent.
 func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 	code = b.e.softenRefusal(code)
 	ack := packet.Connack{Code: code}
@@ -408,7 +410,10 @@ func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 			ack.Reason = ""
 		}
 	}
-	if p := ack.Append(nil, c.version); len(p) > 0 && (c.hs == nil || c.hs.connect.MaximumPacketSize == 0 || len(p) <= int(c.hs.connect.MaximumPacketSize)) {
+	// The limit comes from the CONNECT, because c.maxPacket may not be set yet.
+	p := ack.Append(nil, c.version)
+	fits := c.hs == nil || c.hs.connect.MaximumPacketSize == 0 || len(p) <= int(c.hs.connect.MaximumPacketSize)
+	if len(p) > 0 && fits {
 		c.send(b, p)
 		b.counts[PacketsConnack]++
 		b.counts[ConnackError]++
@@ -453,7 +458,8 @@ func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 	if hs != nil {
 		why = hs.why
 	}
-	if hs != nil && (reason == ReasonBadUser || reason == ReasonNotAllowed || reason == ReasonAuth) {
+	isFailedLogin := reason == ReasonBadUser || reason == ReasonNotAllowed || reason == ReasonAuth
+	if hs != nil && isFailedLogin {
 		c.logFailedLogin(b, hs, code)
 	}
 	b.e.log.Debug("client refused", "clientid", c.clientID(), "peer", c.info.Peer, "listener", c.l.name(), "err", code, "reason", why)
@@ -462,11 +468,14 @@ func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 
 // admit configures the connection of an authenticated client from its CONNECT, its zone and d, and then goes on to find
 // its session.
+//
+// It changes no session, so a client that it refuses disturbs no other connection of its client ID.
 func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	e, p, r := b.e, &hs.connect, &hs.req
 	if c.ofClient() {
 		e.admission.noteLogin(hs, b.now)
 	}
+	// Each of these two waits calls admit again, so they precede every step that must not be repeated.
 	if s := c.findCongestedSource(hs, &d); s != nil {
 		return c.awaitAccessTurn(hs, d, s)
 	}
@@ -481,6 +490,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 			return c.refuse(b, packet.Banned)
 		}
 	}
+	// The login may change the names and the zone, so the bans are checked again, and the zone is read afterward.
 	sentID, sentUsername := r.ClientID, r.Username
 	if code := c.applyNames(hs, &d); code != packet.Success {
 		return c.refuse(b, code)
@@ -489,7 +499,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	if c.isBannedAfterLogin(hs, &d, sentID, sentUsername) {
 		return c.refuse(b, packet.Banned)
 	}
-	if hs.waited && c.isOvertaken(r.ClientID) {
+	if hs.waited && c.isOvertaken(r.ClientID) { // an old attempt must not take the session from a newer one
 		return c.refuseReplaced(b)
 	}
 	c.cleanStart, c.method = p.CleanStart, p.AuthMethod
@@ -520,6 +530,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	var w *will
 	if p.Will != nil {
 		w = c.newWill(p.Will, r)
+		// The login's rules and attributes are not persisted, so a will that they deny must not be stored or sent to another node.
 		w.local = c.loginDenies(w, func() ClientInfo { return c.describeAdmitted(hs) }) || c.attributesDeny(b, hs, w)
 	}
 	c.mu.Lock()
@@ -582,8 +593,12 @@ func (c *Conn) findSession(b *Batch, hs *handshake) Next {
 
 // openSession completes the login. It ends the previous connection, creates or resumes the session, sends CONNACK,
 // calls the hooks and starts delivering queued messages.
+//
+// While sessionTable.open reports an obstacle, c has no session. The login then removes that obstacle and returns here, because the
+// table may have changed meanwhile.
 func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	e, z := b.e, c.zone.load()
+	// These two come first, because they must not run while open holds the lock of the table.
 	hs.straying, hs.proof = c.strayingSession(hs), c.proofToStore()
 	o, code := e.sessions.open(b, c, hs)
 	if o.otherUser != nil {
@@ -601,7 +616,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 		}
 		return c.takeOver(b, hs, o.occupant)
 	}
-	if o.claimLost {
+	if o.claimLost { // no session is created under a claim that the registry has lost
 		hs.reclaims = true
 		c.settle(b, hs, false)
 		return c.claimHome(b, hs)
@@ -620,19 +635,19 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	c.hs = nil
 	s := c.session
 	if o.present && c.ofClient() {
-		c.recheckResumed(b)
+		c.recheckResumed(b) // before the CONNACK, which lets deliveries begin
 	}
 	if o.imported && (hs.resubscribe || s.subCount() == 0) { // Session Present = 0 makes the client subscribe again
 		o.present = false
 	}
-	if !o.imported || !o.present {
+	if !o.imported || !o.present { // only a client that resumes an imported session expects those PUBRELs
 		hs.releases = nil
 	}
 	if o.will != nil {
 		b.resumeWill(o.will)
 	}
 	c.resumeBucket()
-	if o.orphan != nil {
+	if o.orphan != nil { // the replaced session has left the table, and ends outside its lock
 		o.orphan.terminate(b, o.reason)
 	}
 	s.updateMemberships(b)
@@ -640,6 +655,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 		c.setTimeout(b.now, b.now+c.keepAliveTimeout())
 	} else {
 		e.wheel.Stop(&c.timer)
+		// Without an MQTT keep-alive, only the transport can notice a dead peer.
 		if t, ok := c.t.(KeepAliver); ok {
 			t.KeepAlive()
 		}
@@ -648,6 +664,7 @@ func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	if c.link != nil {
 		hs.greeting = c.linkGreeting(b, o.present)
 	}
+	// Other goroutines can find c since open, and may have ended it.
 	c.mu.Lock()
 	if !c.ended.Load() {
 		c.sendConnack(b, hs, z, o.present)

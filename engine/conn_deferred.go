@@ -301,6 +301,9 @@ func (du *durability) releaseCommitted(e *Engine) {
 
 // releaseDeferred sends the deferred packets that are ready, and reports whether any remain. No lock other than
 // durability.answering is held.
+//
+// Packets leave in order, so one that is not ready holds back all later ones. The acknowledgements up to the position refused become
+// rejections if the store has not committed them.
 func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool) {
 	if refused > committed { // the next connection must not find the packet ID of a message that is revoked here
 		c.beginHandling()
@@ -321,8 +324,12 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 	packets := 0
 	subscribed := false
 	round := b.e.pager.rounds.Load()
-	for q.head < len(q.list) && q.list[q.head].at <= committed && b.e.links.hasRoutesFor(&q.list[q.head]) && q.list[q.head].round <= round {
+	for q.head < len(q.list) {
 		w := &q.list[q.head]
+		isReady := w.at <= committed && b.e.links.hasRoutesFor(w) && w.round <= round
+		if !isReady {
+			break
+		}
 		c.afterSend(w.kind)
 		if w.isRequest {
 			q.requests--
@@ -339,6 +346,7 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 	if packets > 0 {
 		c.queueMany(b, q.buf[from:q.off], packets)
 	}
+	// Deliveries begin if the CONNACK was among the packets.
 	pump := c.ready && !ready
 	if pump && c.keepAlive > 0 { // if the timer fired during the wait, it was set again only for the idle timeout
 		c.noteAlive(b.now)
@@ -362,13 +370,14 @@ func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool
 		spareDeferred.Put(q)
 	}
 	c.mu.Unlock()
+	// The remaining steps take Session.mu, which precedes c.mu in the lock order.
 	if len(refusals) > 0 && !c.rejectUnstored(b, refusals) {
 		return false
 	}
 	if pump || subscribed {
 		c.session.pump(b, c)
 	}
-	if subscribed {
+	if subscribed { // retained messages follow the SUBACK
 		c.session.feed(b)
 	}
 	return more

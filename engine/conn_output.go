@@ -49,23 +49,27 @@ func (c *Conn) queueMany(b *Batch, p []byte, n int) {
 // flush writes the pending output, unless the transport is full or another goroutine is writing, which then writes this
 // output too. Afterwards it closes a connection that has ended, or resumes its input and deliveries if there is room. No
 // lock is held.
+//
+// At most one goroutine is in Transport.Write, and it does not hold c.mu there, so a slow write blocks no publisher.
 func (c *Conn) flush(b *Batch) {
 	c.mu.Lock()
 	c.touched = 0
 	if c.tenant != nil {
 		c.countSent()
 	}
+	// A closing connection does not wait for a full transport: its remaining output is discarded below.
 	if c.writing || c.blocked && !c.closing {
 		c.mu.Unlock()
 		return
 	}
 	hasFailed := false
 	for c.out != nil && c.out.Size() > 0 && !c.dead && !c.blocked {
+		// Replies, such as a PINGRESP, must not wait behind a long backlog of deliveries.
 		if c.out.IsOverdue(b.now) && c.replies > 0 && c.isNetworkClient() {
 			c.out.Expedite(b.now)
 		}
 		c.writing, c.gotWritable = true, false
-		vec := append(b.vec[:0], c.out.Pending()...)
+		vec := append(b.vec[:0], c.out.Pending()...) // a copy, because others add output during the write
 		size := c.out.Size()
 		c.mu.Unlock()
 		n, err := c.t.Write(vec)
@@ -76,7 +80,8 @@ func (c *Conn) flush(b *Batch) {
 		}
 		c.mu.Lock()
 		c.writing = false
-		if c.sent.bytes += int64(n); c.tenant != nil {
+		c.sent.bytes += int64(n)
+		if c.tenant != nil {
 			c.tenant.bytesOut.Add(int64(n))
 		}
 		if n < size {
@@ -110,6 +115,7 @@ func (c *Conn) flush(b *Batch) {
 	}
 	limit := b.e.settings.Load().maxOutput()
 	c.replies = int32(min(int(c.replies), size))
+	// Input and deliveries resume at half of the limit, so that they do not stop again at once.
 	resume := c.awaitsReader && (c.dead || int(c.replies)+c.wait.size() <= limit/2)
 	if resume {
 		c.awaitsReader = false
@@ -119,6 +125,7 @@ func (c *Conn) flush(b *Batch) {
 		c.wantsRoom = false
 	}
 	c.mu.Unlock()
+	// These steps take c.mu again, or locks that precede it.
 	if hasFailed {
 		c.markLeft(b)
 	}

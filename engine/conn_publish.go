@@ -17,6 +17,9 @@ import (
 
 // handleClientPublish decodes a client's PUBLISH into b.msg, validates it against the zone's limits, and routes it.
 // The payload stays in the read buffer, and is copied only if a session or the retainer needs to keep it.
+//
+// A violation of the protocol, or of what the CONNACK has announced, ends the connection (fail). A message that exceeds another
+// limit is rejected (reject). Nothing is routed or stored before all checks have passed.
 func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	p := &b.in
 	if err := p.Decode(c.version, flags, body); err != nil && !c.decodeLenient(p, flags, body) {
@@ -36,7 +39,7 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 		return c.fail(b, code)
 	}
 	if z.MaxTopicLen > 0 && len(p.Topic) > z.MaxTopicLen {
-		b.msg = Message{}
+		b.msg = Message{} // the rejection must not be reported with the previous message
 		return c.rejectTopic(b, p)
 	}
 	name := p.Topic
@@ -51,7 +54,8 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 		b.name = append(append(b.name, c.mountpoint...), name...)
 		name = b.name
 		var ok bool
-		if p.Properties, ok = c.mountResponseTopic(p.Properties); !ok {
+		p.Properties, ok = c.mountResponseTopic(p.Properties)
+		if !ok {
 			return c.fail(b, packet.TopicNameInvalid)
 		}
 	}
@@ -62,8 +66,9 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 		}
 	}
 	if c.mountpoint == "" {
-		p.Known = en.topic
+		p.Known = en.topic // the next Decode need not validate the same topic again
 	}
+	// The load spares an atomic write for all but the first message of each QoS.
 	if bit := uint32(publishedQoS0) << (p.QoS & 3); c.published.Load()&bit == 0 {
 		c.published.Or(bit)
 	}
@@ -77,6 +82,7 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	if b.e.traces.Load() != nil {
 		c.tracePublish(b, m, false, p.QoS, p.Retain, p.Dup, p.PacketID)
 	}
+	// The levels of the mountpoint do not count against the client.
 	if z.MaxTopicLevels > 0 && levels(en.topic)-c.mounted > z.MaxTopicLevels {
 		return c.rejectTopic(b, p)
 	}

@@ -240,12 +240,15 @@ func (r *restorer) message(x *StoredMessage) *refMessage {
 }
 
 // session restores a session and its at most n deliveries. The session is offline afterwards.
+//
+// Nothing else can find the session before register, so its fields are set without a lock.
 func (r *restorer) session(x *StoredSession, n int, deliveries iter.Seq[*StoredDelivery]) {
 	e := r.e
 	du := &e.durable
 	if decided := r.related[x.Number]; decided != nil {
 		x.Will, x.WillAt = decided.Will, decided.WillAt
 	}
+	// Three kinds of record have the form of a session, but are not restored as one.
 	if x.temporaryWindow() > 0 {
 		r.temporary(x, deliveries)
 		return
@@ -257,7 +260,9 @@ func (r *restorer) session(x *StoredSession, n int, deliveries iter.Seq[*StoredD
 		e.lostConns.addRestored(r.b, new(*x))
 		return
 	}
-	if x.Departure == nil && x.Number < r.newest[x.ClientID] || x.Departure != nil && r.aborted[x.Departure.Token] {
+	isReplaced := x.Departure == nil && x.Number < r.newest[x.ClientID] // a stub can exist beside a newer session
+	isAbortedStub := x.Departure != nil && r.aborted[x.Departure.Token]
+	if isReplaced || isAbortedStub {
 		du.store.EndSession(x.Number)
 		return
 	}
@@ -278,7 +283,9 @@ func (r *restorer) session(x *StoredSession, n int, deliveries iter.Seq[*StoredD
 		s.delayWill(restoredWill(w), r.b.restoredDeadline(x.WillAt, time.Duration(w.Delay)*time.Second))
 	}
 	for i := range x.Subscriptions {
-		if stored := &x.Subscriptions[i]; e.guest == nil || s.kind != kindLink || stored.Share != "" {
+		stored := &x.Subscriptions[i]
+		isUnusedRoute := e.guest != nil && s.kind == kindLink && stored.Share == "" // a guest publishes nothing
+		if !isUnusedRoute {
 			r.subscription(s, d, stored)
 		}
 		r.progress.addItem()
@@ -287,11 +294,11 @@ func (r *restorer) session(x *StoredSession, n int, deliveries iter.Seq[*StoredD
 		s.rel = s.rel.Put(rel.ID, e.timeline.Past(rel.At, r.b.now))
 	}
 	r.current = restoredQueue{s: s, pages: pages, left: n}
-	if x.Connected && !r.orderly {
+	if x.Connected && !r.orderly { // after a crash, the client may have received more than the records say
 		r.current.maybe.window = d.initialWindow(s.policy())
 	}
 	deliveries(r.queueNext)
-	r.queuePages(s, r.current.pages, math.MaxUint64)
+	r.queuePages(s, r.current.pages, math.MaxUint64) // the pages that follow the last delivery
 	if n := s.window.Len(); n > 0 {
 		s.window.Last = s.window.At(n - 1).ID
 	}
@@ -411,9 +418,12 @@ func (r *restorer) subscription(s *Session, d *persistedState, x *StoredSubscrip
 
 // delivery restores a delivery. It goes into the window if it was sent, or may have been sent ahead of everything in
 // the queue. Otherwise it goes into the queue.
+//
+// Deliveries must arrive in the order of their sequence numbers. One that may have been sent gets queue.Sent in either place, so
+// that it is sent again as a duplicate.
 func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, maybe *possiblySent, z *Zone) {
 	sl := slot{Seq: x.Seq, QoS: x.QoS, At: r.e.timeline.Past(x.At, r.b.now)}
-	if len(x.IDs) > 0 {
+	if len(x.IDs) > 0 { // consecutive deliveries share one list of subscription identifiers
 		if r.ids == nil || !slices.Equal(*r.ids, x.IDs) {
 			ids := x.IDs
 			r.ids = &ids
@@ -424,7 +434,7 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 		sl.Flags |= queue.Retain
 	}
 	if s.kind == kindLink && linkproto.IsControl(x.Share) {
-		if r.aborted[linkproto.TokenOf(x.Share)] {
+		if r.aborted[linkproto.TokenOf(x.Share)] { // it belongs to a move that was aborted
 			r.e.durable.store.EndDelivery(d.number, x.Seq)
 			return
 		}
@@ -442,7 +452,7 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 		return
 	}
 	r.e.durable.live.Add(sizeDelivery)
-	if x.Recorded {
+	if x.Recorded { // the client has answered with PUBREC, so only the PUBREL remains, which needs no message
 		sl.State, sl.Group = queue.WaitComp, nil
 		sl.Flags |= queue.Sent
 		s.comp++
@@ -475,7 +485,9 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 		maybe.stuck = maybe.stuck || !free
 		// Without a record of the sending, a share group's QoS 1 message stays in the queue, where others can take it.
 		shared := sl.Group != nil && sl.QoS == 1 && s.kind != kindLink
-		if free && (begun && !maybe.stuck || s.queue.Len() == 0 && !shared) {
+		wasInWindow := begun && !maybe.stuck
+		isNext := s.queue.Len() == 0 && !shared
+		if free && (wasInWindow || isNext) {
 			d.begun = max(d.begun, x.Seq)
 			sl.State = queue.WaitAck
 			if x.QoS == 2 {
@@ -492,6 +504,7 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 	s.queue.Push(priority, sl)
 	s.noteDeadline(sl.Msg.ExpiresAt())
 	s.noteQueued(r.b, &sl)
+	// The group passes on only the backlog of members that it knows as holders.
 	if g := groupOf(&sl); g != nil && g.control == "" {
 		if u := s.subs.get(x.Share); u != nil {
 			g.addHolder(u)

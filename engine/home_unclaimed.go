@@ -52,10 +52,12 @@ type unclaimedConn struct {
 
 // noteOpen records the claim, which may be zero, under which c has got its session. sessions.mu is held.
 func (u *unclaimed) noteOpen(c *Conn, claim Fence) {
+	// Only a client of a cluster with a registry can lack a claim.
 	if claim != (Fence{}) || !c.ofClient() || u.e.homes.registry() == nil || u.e.links.source.Load() == nil {
 		return
 	}
 	x := &unclaimedConn{c: c, concluded: new(atomic.Bool)}
+	// Until the conclusion begins, it covers the wills of all unclaimed connections of the client.
 	if previous := u.get(c.session.clientID); previous != nil && !previous.started.Load() {
 		x.concluded = previous.concluded
 	}
@@ -101,24 +103,26 @@ func (u *unclaimed) forget(x *unclaimedConn) {
 // holdsWill reports whether w could replace the retained status of a connection that a quorum of other nodes has accepted.
 func (u *unclaimed) holdsWill(w *will) bool {
 	x := u.get(w.clientID)
-	return x != nil && x.concluded == w.tooLate && w.m.Retain && u.outvoted.Load() && u.e.connOf(w.clientID) == nil
+	isOfUnclaimed := x != nil && x.concluded == w.tooLate // see limitWill
+	return isOfUnclaimed && w.m.Retain && u.outvoted.Load() && u.e.connOf(w.clientID) == nil
 }
 
 // follow closes and concludes the connections if the view allows claims. e.stepping is held.
 func (u *unclaimed) follow(v *ClusterView) {
-	u.outvoted.Store(len(v.Peers) >= 2)
-	leased, h := v.isLeased() || len(v.Peers) == 0, u.e.homes.registry()
-	if n := u.n.Load(); n == 0 || (!leased && n <= maxUnclaimed) {
+	u.outvoted.Store(len(v.Peers) >= 2) // a single peer is no quorum
+	mayClaim := v.isLeased() || len(v.Peers) == 0
+	h := u.e.homes.registry()
+	if n := u.n.Load(); n == 0 || (!mayClaim && n <= maxUnclaimed) {
 		return
 	}
-	for _, x := range u.list(leased) {
-		if !leased {
+	for _, x := range u.list(mayClaim) {
+		if !mayClaim { // the table is full, so it gives up the ended connections, and an alarm reports that
 			u.e.losses.abandonOrder()
 			u.forget(x)
 			continue
 		}
 		x.c.closeUnclaimed(h)
-		if u.concluding.Load() < maxConcluding {
+		if u.concluding.Load() < maxConcluding { // a later call concludes the others
 			x.started.Store(true)
 			u.concluding.Add(1)
 			u.e.workers.start(func() { u.conclude(h, x) }) // it fails only while the engine closes
@@ -161,7 +165,7 @@ func (u *unclaimed) conclude(h Homes, x *unclaimedConn) {
 	ctx, cancel := context.WithTimeout(u.e.ctx, claimTimeout)
 	defer cancel()
 	cl, err := hm.claimWithLink(ctx, h, id)
-	defer hm.settle(id, cl.Fence, nil, false)
+	defer hm.settle(id, cl.Fence, nil, false) // no session is opened under this claim
 	isOffline := false
 	if err == nil && cl.Fence != (Fence{}) {
 		isOffline, err = hm.endEarlierSession(ctx, h, x.c, cl)
@@ -169,12 +173,14 @@ func (u *unclaimed) conclude(h Homes, x *unclaimedConn) {
 	if err != nil && x.c.cleanStart && !u.e.closing.Load() {
 		u.logRemaining(id, err)
 	}
+	// Forgetting x releases its wills. The claim lasts until they are published and delivered, so that they precede a new
+	// connection.
 	if isOffline {
 		u.forget(x)
 		u.e.waitingWills.await(ctx, id)
 		_ = hm.trails.await(ctx, id) // a published will that is slower than this keeps its timestamp
 	}
-	x.concluded.Store(true)
+	x.concluded.Store(true) // the wills that still wait are dropped
 }
 
 // logRemaining reports that the earlier session of a client could not be ended.
@@ -205,13 +211,19 @@ func (hm *homes) claimWithLink(ctx context.Context, h Homes, id string) (Claim, 
 // endEarlierSession ends the session that the claim cl names, if c has made a clean start since that session's last CONNECT. It returns false
 // if the client may have a connection on another node. The time that the answer takes counts against c, so a later session never ends.
 func (hm *homes) endEarlierSession(ctx context.Context, h Homes, c *Conn, cl Claim) (isOffline bool, err error) {
-	if cl.Holder == "" || cl.Lost {
+	if cl.Holder == "" || cl.Lost { // no other node has a session that could be asked about
 		return true, nil
 	}
 	id := c.session.clientID
 	rival, err := hm.askRival(ctx, cl.Holder, rivalRequest{ClientID: id, Claimant: c.claimant()})
-	if err != nil || !c.cleanStart || hm.e.homed(id) != nil || max(rival.Age, rival.EndedAge) <= c.age() {
-		return err == nil && rival.Age == 0, err
+	if err != nil {
+		return false, err
+	}
+	// The nodes compare ages, and not times, so their clocks need not agree. An unknown age is 0, which ends nothing.
+	isReplaced := c.cleanStart && hm.e.homed(id) == nil && max(rival.Age, rival.EndedAge) > c.age()
+	if !isReplaced {
+		isConnected := rival.Age != 0
+		return !isConnected, nil
 	}
 	_, err = h.BeginMove(ctx, cl.Holder, MoveRequest{ClientID: id, Fence: cl.Fence, To: h.Self(), End: true, Claimant: c.claimant()})
 	return err == nil, err

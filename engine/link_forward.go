@@ -193,11 +193,16 @@ func (x *originDecoder) cutOrigin(m *Message, now int64) (o origin, ok bool) {
 
 // handleForward handles a PUBLISH from a peer. The message is delivered to local subscribers and never sent on to
 // another node.
+//
+// The publisher's node has already applied the access rules and the hooks. A message that this node cannot store closes the link
+// instead of being rejected, so that the peer keeps it.
 func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	p := &b.in
+	// Consecutive messages often have the same origin, whose properties are then validated and decoded only once.
 	p.KnownUser = b.ofPeer.encoded
 	err := p.Decode(c.version, flags, body)
-	if p.KnownUser = nil; err != nil {
+	p.KnownUser = nil
+	if err != nil {
 		return c.fail(b, err)
 	}
 	if p.TopicAlias != 0 || len(p.SubscriptionIDs) > 0 {
@@ -222,11 +227,12 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		return c.fail(b, packet.ProtocolError)
 	}
 	b.share = o.share
-	if o.state {
+	if o.state { // it replicates a retained message, and is no publication
 		m.Topic = string(p.Topic)
 		return c.handleState(b, m, o.requested)
 	}
 	if p.QoS == 2 {
+		// This precedes the control messages, so that a repeated one has no second effect either.
 		known, code := c.session.recordQoS2(b, c, p.PacketID, c.zone.load())
 		if code != packet.Success {
 			return c.fail(b, code)
@@ -245,9 +251,10 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	m.Topic, p.Known = en.topic, en.topic
 	b.route(en)
 	publisher := c.qos2Packet(p)
-	b.peer = c.link.peer
+	b.peer = c.link.peer // a session that is moving accepts a message only from certain nodes
 	defer func() { b.peer = "" }()
-	if m.QoS > 0 && (b.e.durable.store.Err() != nil || b.e.isShort()) && !b.admitForwarded(m, en, publisher) {
+	mayLackRoom := m.QoS > 0 && (b.e.durable.store.Err() != nil || b.e.isShort())
+	if mayLackRoom && !b.admitForwarded(m, en, publisher) {
 		return c.rejectAtLimit(b, p, limitStore) // the peer keeps the message and sends it again
 	}
 	if m.Retain || b.e.retainer.late.any.Load() {

@@ -395,6 +395,9 @@ func (a *arrival) overdue(now, timeout, lastForwarded int64) bool {
 
 // tick does the periodic work of arrivals: it stops waiting for overdue old homes, sends cut requests, and retries
 // uncommitted moves once per second. e.stepping is held.
+//
+// An arrival gives up the order of its messages only if nobody is certain to forward the rest. With replication, and for a stream,
+// it keeps waiting.
 func (m *moves) tick(now int64) {
 	e := m.e
 	m.sweepShared(now)
@@ -410,6 +413,7 @@ func (m *moves) tick(now int64) {
 	for _, c := range e.links.connected() {
 		up[c.link.peer] = true
 	}
+	// The loop locks sessions, which is not allowed under m.mu, so it works on a copy.
 	m.mu.Lock()
 	lastForwarded := maps.Clone(m.lastForwarded)
 	m.mu.Unlock()
@@ -419,7 +423,7 @@ func (m *moves) tick(now int64) {
 	timeout := max(minOldHomeWait, e.homes.wait.Load())
 	for _, s := range list {
 		mv := s.moving.Load()
-		if mv == nil || mv.in == nil {
+		if mv == nil || mv.in == nil { // the move has ended since the list was made
 			continue
 		}
 		uncommitted = uncommitted || !mv.in.committed.Load()
@@ -430,7 +434,7 @@ func (m *moves) tick(now int64) {
 		}
 		s.update(b, func(r recordEdit) {
 			switch {
-			case !mv.in.blocked() || mv.in.lastForwarded == 0:
+			case !mv.in.blocked() || mv.in.lastForwarded == 0: // only the time for which it is blocked counts, and none before a restart
 				mv.in.lastForwarded = now
 			case e.replicated.Load() || mv.in.ofStream: // the old home or its guest will forward the rest, so the wait has no limit
 				if now-mv.in.lastForwarded >= backlogGrace {
@@ -439,7 +443,7 @@ func (m *moves) tick(now int64) {
 			case mv.in.overdue(now, timeout, lastForwarded[mv.in.from]):
 				mv.in.orderAbandoned = true
 				abandoned++
-				r.save()
+				r.save() // before the release, so that a restart does not hold back what the client may have received
 				r.releaseHeldBack()
 				s.reportProgress(r.sessionEdit)
 			}
@@ -456,7 +460,9 @@ func (m *moves) tick(now int64) {
 		}
 	}
 	m.requestCuts(b)
-	if uncommitted && e.homes.registry() != nil && now-m.resolvedAt >= int64(time.Second) && m.resolving.CompareAndSwap(false, true) {
+	// Resolving calls other nodes, so it runs on a goroutine of its own, and only one at a time.
+	isRetryDue := uncommitted && e.homes.registry() != nil && now-m.resolvedAt >= int64(time.Second)
+	if isRetryDue && m.resolving.CompareAndSwap(false, true) {
 		m.resolvedAt = now
 		if !e.workers.start(func() { defer m.resolving.Store(false); m.resolveAll(list) }) {
 			m.resolving.Store(false)

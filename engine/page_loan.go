@@ -494,6 +494,8 @@ const copyDelay, maxCopyDelay = int64(time.Second), int64(20 * time.Second)
 // The exception is the loan of a small session from another node's own home, which such a store accepts in a drain.
 func (p *pager) copyBorrowed() bool {
 	e := p.e
+	// All three maps are by origin. The first one says whether a loan is lost, until the second loop replaces that with the decision
+	// to copy.
 	origins, arriving, overdue, now := map[string]bool{}, map[string]bool{}, map[string]bool{}, e.time()
 	small := map[*pagefile.Source]bool{}
 	p.mu.Lock()
@@ -515,7 +517,10 @@ func (p *pager) copyBorrowed() bool {
 		return false
 	}
 	for origin, lost := range origins {
-		origins[origin] = (lost || origin == e.id || e.links.isPeerUp(origin)) && (!arriving[origin] || overdue[origin])
+		needsNoLink := lost || origin == e.id
+		hasWaited := !arriving[origin] || overdue[origin] // see copyDelay
+		origins[origin] = (needsNoLink || e.links.isPeerUp(origin)) && hasWaited
+		// Without room, only the exception remains: the origin must be a node, and not a guest.
 		if link := e.links.sessionOf(origin); lacksRoom && (link == nil || link.link.guest.Load()) {
 			origins[origin] = false
 		}
@@ -526,7 +531,8 @@ func (p *pager) copyBorrowed() bool {
 	w := p.newWriter()
 	defer w.recycle()
 	isWanted := func(x *page) bool {
-		return x.Source.File == 0 && origins[x.Source.Origin] && (!lacksRoom || small[x.Source])
+		isBorrowed := x.Source.File == 0
+		return isBorrowed && origins[x.Source.Origin] && (!lacksRoom || small[x.Source])
 	}
 	if err := w.rewrite(e.ctx, isWanted); err != nil {
 		p.fail("cannot copy queued messages from their previous home node", err)

@@ -158,6 +158,9 @@ func (b *Batch) admitRetained(m *Message) limit {
 }
 
 // put sets or removes the retained message of m's topic. If the change is replicated, put sets m.stamp.
+//
+// A message that admitRetained has admitted is exempt from all limits here, because its publisher gets an acknowledgement. Each
+// message that a limit keeps out is counted.
 func (r *retainer) put(b *Batch, m *Message) {
 	if m.QoS == 0 && !message.FlagsOf(m).Unattended { // nobody waits for it, so it needs no commit of its own
 		defer func(before Position) { b.wanted = before }(b.wanted)
@@ -195,7 +198,7 @@ func (r *retainer) put(b *Batch, m *Message) {
 		}
 		return
 	}
-	if m.QoS == 0 && !message.FlagsOf(m).Unattended && !admitted {
+	if m.QoS == 0 && !message.FlagsOf(m).Unattended && !admitted { // the room for QoS 1 and 2 was checked before the publication
 		if l := r.lacksRoom(m, true); l != "" {
 			r.e.countRejection(l, m.Topic)
 			r.refuse(b, m, string(l))
@@ -209,6 +212,8 @@ func (r *retainer) put(b *Batch, m *Message) {
 	case o.Expiry > 0 && !isSys(m.Topic):
 		r.until(n, b.now+int64(o.Expiry))
 	}
+	// The count and the stamp depend on the old value, so both are decided while the table is locked. Replacing a value needs no
+	// room in the count.
 	full := false
 	r.apply(b, m.Topic, func(old *retained.Entry) (retained.Change, bool) {
 		if old != nil {

@@ -83,9 +83,13 @@ func (b *Batch) publish(m *Message, en *topicEntry, publisher qos2Packet) (n int
 }
 
 // fanOut is the routing step of publish.
+//
+// It delivers to local sessions, links and share groups, in that order, and then closes the publication, so that a crash preserves
+// all of its stored deliveries or none.
 func (b *Batch) fanOut(m *Message, en *topicEntry, publisher qos2Packet) (n int, revocable *refMessage) {
 	b.route(en)
 	links := en.links
+	// Every node needs a local change of a retained message, even a node that has no subscriber for it.
 	if message.StateOf(m).Stamp != (Stamp{}) && !en.crossed {
 		links = b.keepRetainedOrder(links, m.Topic)
 		b.replicateRetained(links, m)
@@ -97,28 +101,31 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher qos2Packet) (n int,
 	k := &b.fanout
 	k.begin(b, m, !en.sys)
 	k.crossed, k.generation = en.crossed, en.generation
-	if len(deliveries)+len(links)+len(groups) == 0 {
-		if publisher.isPersisted() {
+	receivers := len(deliveries) + len(links) + len(groups)
+	if receivers == 0 {
+		if publisher.isPersisted() { // its packet identifier must still be stored
 			publisher.closePublication(b, k)
 		}
 		return 0, nil
 	}
-	k.several = len(deliveries)+len(links)+len(groups) > 1
+	k.several = receivers > 1
 	k.sole = !k.several && len(deliveries) == 1
+	// Only records that belong together need one that ends the publication. A single delivery is complete by itself.
 	k.open = publisher.isPersisted() || k.several
 	for i := range deliveries {
 		d := deliveries[i].forPublisher(m.From)
 		if d.s.deliver(b, k, d, nil, m.From) {
 			n++
 		}
-		if len(b.touched) >= manyTouched {
+		if len(b.touched) >= manyTouched { // a long fan-out does not keep all output until the round ends
 			b.writeTouched()
 		}
 	}
+	// A topic from inside the broker need not be a valid MQTT string, and a peer would close the link on such a packet.
 	if len(links) > 0 && (!m.Inside || packet.ValidString([]byte(m.Topic))) {
 		for i := range links {
 			d := &links[i]
-			if d.s.deliver(b, k, d, nil, "") && i < len(en.links) {
+			if d.s.deliver(b, k, d, nil, "") && i < len(en.links) { // a link that keepRetainedOrder has added has no subscriber
 				n++
 			}
 			if m.Retain {
@@ -133,6 +140,7 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher qos2Packet) (n int,
 	}
 	if k.stored || publisher.isPersisted() {
 		publisher.closePublication(b, k)
+		// If the commit fails, the publisher may send the message again. Revoking this publication then prevents a duplicate.
 		if m.QoS == 2 && k.stored && !k.final && !m.Retain {
 			revocable = k.ref.Ref()
 		}
@@ -188,6 +196,8 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if b.e.halted.Load() {
 		return 0, packet.ServerUnavailable
 	}
+	// The hooks may change the message, so they get a copy. The receipt belongs to this message alone, and not to those derived from
+	// it.
 	own, publisher := *m, b.receipt.packet()
 	b.receipt = 0
 	flags := message.FlagsOf(&own)
@@ -205,11 +215,11 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 		if code.Failed() {
 			return 0, code
 		}
-		if handled {
+		if handled { // a hook has taken the message, and the caller waits for what that hook has stored
 			b.stage(message.StateOf(&own).Staged)
 			return 0, nil
 		}
-		if !topic.ValidName(own.Topic) {
+		if !topic.ValidName(own.Topic) { // a hook may have changed the topic
 			return 0, ErrBadTopic
 		}
 		if h.validator != nil {
@@ -220,6 +230,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 		b.accept(h, &own)
 	}
 	en := b.lookupString(own.Topic)
+	// The limits precede derive, because a message whose derivation has succeeded must be published.
 	if !unattended && (b.cannotPersist(&own, en, qos2Packet{}) || b.lacksRoom(&own, en) != "") {
 		return 0, packet.QuotaExceeded
 	}
@@ -229,12 +240,14 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if b.derives(en) && b.derive(&own, en, publisher, b.willOf, !unattended) != "" {
 		return 0, packet.QuotaExceeded
 	}
-	if l := &b.e.links; own.QoS > 0 && (l.cutOff.Load() || !l.catchUp.hasLeasedRoutes()) && crosses(own.Topic) {
+	l := &b.e.links
+	mayMissRoutes := own.QoS > 0 && (l.cutOff.Load() || !l.catchUp.hasLeasedRoutes())
+	if mayMissRoutes && crosses(own.Topic) {
 		b.counts[MessagesUnconfirmed]++
 	}
 	b.cause, b.direct = nil, false
 	matched, revocable := b.publish(&own, en, publisher)
-	if revocable != nil {
+	if revocable != nil { // only the deferred PUBREC of a connection revokes a publication
 		revocable.Unref()
 	}
 	b.fireHooks()

@@ -243,8 +243,11 @@ func (s *Session) pump(b *Batch, c *Conn) {
 }
 
 // pumpLocked is pump with s.mu held.
+//
+// Nothing overtakes: the window is resent before the queue, and the loop stops at the first delivery that has to wait. A delivery
+// leaves the queue only when it is sent, dropped, or set aside for its share group.
 func (s *Session) pumpLocked(b *Batch, c *Conn) {
-	if s.conn.Load() != c {
+	if s.conn.Load() != c { // c has ended, or has been replaced
 		return
 	}
 	z := s.policy()
@@ -258,6 +261,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 			break
 		}
 		f := s.queue.Front()
+		// The next delivery is still in a page, or its load is not committed.
 		if f == nil || f.Flags&queue.Loaded != 0 && s.awaitsLoad(b) {
 			break
 		}
@@ -266,13 +270,16 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 			s.dropFront(b)
 			continue
 		}
-		if f.Group != nil && s.awaitsSort(f) {
+		if f.Group != nil && s.awaitsSort(f) { // it may belong to another member
 			break
 		}
 		if f.Group != nil && s.isHiddenSharedDelivery(f) {
+			// Passing it to another member needs the group's lock, which precedes s.mu, so the Batch does that later.
 			b.unfit = append(b.unfit, unfitDelivery{s, s.queue.Pop(), dropWithheld})
 			continue
 		}
+		// A stored QoS 2 delivery may have to wait for a commit. Decide then settles the race with a revocation, so that a message
+		// is either delivered or revoked.
 		if f.Seq != 0 && f.QoS == 2 {
 			if f.Msg.Outcome.Load() != message.Revoked && !s.mayBegin(b, f.Seq) {
 				break
@@ -283,7 +290,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 			}
 		}
 		k.begin(b, &f.Msg.Message, !isUncounted(&f.Msg.Message))
-		k.ref = f.Msg
+		k.ref = f.Msg // borrowed from the queue, so it is cleared below without a release
 		if f.Group != nil && c.maxPacket > 0 && s.setAsideIfTooLarge(b, c, k) {
 			k.ref = nil
 			continue
@@ -300,12 +307,13 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		s.queue.Pop().Msg.Unref()
 	}
 	s.considerGrowth(b.now, s)
+	// The queue may be shorter now. The remaining steps serve whatever has waited for that.
 	s.clearQueueAlarm(b, z)
 	if s.queue.Paged().Pages > 0 {
 		s.readAhead()
 	}
 	if s.queue.Len() == 0 {
-		s.setDetour(detourBacklog, false)
+		s.setDetour(detourBacklog, false) // a QoS 0 message that bypasses the queue overtakes nothing now
 		s.endDrainedCheck(s.window.Live())
 		s.queue.Trim(longQueue)
 		if s.stale != nil {

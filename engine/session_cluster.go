@@ -73,11 +73,13 @@ func (q sessionEdit) appendTransfer(in *arrival, k *fanout, d *linkproto.Transfe
 		s.comp++
 	default:
 		sl.Msg = k.refMessage()
-		if s.kind.has(hasOffsets) || !begun && !d.Retain { // the age of a queue must not start again; a retained message is older than that
+		// The age of a queue must not start again. A retained message is older than its place in the queue, so it does not count.
+		keepsAge := s.kind.has(hasOffsets) || !begun && !d.Retain
+		if keepsAge {
 			sl.At = min(sl.At, sl.Msg.Received())
 		}
 		if sl.QoS > 0 && stored != nil {
-			k.store(b)
+			k.store(b) // the journal needs the message before its delivery
 		}
 		if d.Kind == linkproto.Sent {
 			sl.Flags |= queue.Sent
@@ -108,6 +110,7 @@ func (q sessionEdit) appendTransfer(in *arrival, k *fanout, d *linkproto.Transfe
 		if stored == nil {
 			p.Seq = 0
 		}
+		// The client has yet to get it on a connection to this node, and no new message may overtake it.
 		s.unsent++
 		s.setDetour(detourBacklog, true)
 	}

@@ -510,6 +510,9 @@ func (s *Session) noteDelivered(b *Batch, c *Conn, k *fanout, given granted) {
 
 // write encodes the message of k into the connection's output. It enforces the output limit only for QoS 0. c.mu is
 // held.
+//
+// Every delivery to a client passes through write, whether it is direct, queued or resent, so the mountpoint and the permissions are
+// enforced here. Unless the outcome is sent, the output and the client's topic aliases are unchanged.
 func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain bool, id uint16, dup bool) outcome {
 	if c.dead {
 		return closed
@@ -517,7 +520,8 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	if !c.takesDeliveries() {
 		return waiting
 	}
-	if (c.mountpoint != "" || strings.HasPrefix(k.m.Topic, "$")) && !c.mayReceive(k.m.Topic) {
+	mayBeForeign := c.mountpoint != "" || strings.HasPrefix(k.m.Topic, "$")
+	if mayBeForeign && !c.mayReceive(k.m.Topic) {
 		b.dropped(c.session, k.refMessage(), DropDenied)
 		return dropped
 	}
@@ -536,10 +540,10 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 		}
 	}
 	var head []byte
-	var at int
+	var at int     // the offset of the packet identifier in head
 	var fresh bool // head introduces a new topic alias
 	switch {
-	case ids == nil && !c.shaped:
+	case ids == nil && !c.shaped: // the receivers of a message share this header
 		f := k.frame(b, c.version == packet.V5, qos, retain)
 		head, at = f.b, f.id
 	case ids == nil && c.link != nil && !retain && len(k.m.Properties) == 0 && !k.m.HasExpiry: // a faster shape (BenchmarkLink)
@@ -557,6 +561,7 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 		}
 		return dropped
 	}
+	// An empty output takes a message of any size. For QoS 1 and 2, the caller has checked the limit.
 	if c.out == nil {
 		c.out = output.New()
 	} else if qos == 0 && !c.out.Admits(size, b.e.settings.Load().maxOutput()) {
@@ -574,6 +579,7 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 		copy(frame[copy(frame, head):], k.m.Payload)
 	}
 	if qos > 0 {
+		// Only the copy in the output is changed, because head may be shared.
 		packet.SetPacketID(frame, at, id)
 		if dup {
 			packet.SetDup(frame) // [MQTT-3.3.1-1]
@@ -591,7 +597,7 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	}
 	c.touch(b)
 	if c.out.Size() >= earlyFlush && !c.writing && !c.blocked {
-		b.urgent = append(b.urgent, c)
+		b.urgent = append(b.urgent, c) // it cannot be written while locks are held
 	}
 	if b.e.traces.Load() != nil && c.link == nil {
 		c.tracePublish(b, k.m, true, qos, retain, dup, id)
@@ -635,7 +641,8 @@ func (c *Conn) shape(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	return b.bytes, fresh
 }
 
-// foresee predicts the outcome of deliver.
+// foresee predicts the outcome of deliver, and changes no queue or output. It mirrors the checks of deliver and accept. size takes
+// the place of the length of the payload, and waiting is the length of the queue.
 func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size int) (f Fate, qos packet.QoS, waiting int) {
 	z := s.policy()
 	if d.skipsOwn(z, from) {
@@ -661,12 +668,15 @@ func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size in
 		}
 		direct := !s.hasBacklog() && !s.permissions.Load().IsWaiting() && (qos == 0 || !s.windowFull(c, z))
 		out := c.foresee(b, k, d, qos, size)
+		// The state of the output matters only to a message that bypasses the queue. One that is too large is dropped on either
+		// path.
 		if out != FateQueued && (direct || out == FateTooLarge) {
 			return out, qos, waiting
 		}
 	} else if qos == 0 && !z.StoreQoS0 {
 		return dropReasonOf(DropOffline).fate, qos, waiting
 	}
+	// The message has to be queued. A shortage of space takes precedence over the limits of the queue.
 	switch x := s.bound.Load(); {
 	case qos > 0 && x != nil && x.refusal == refusing:
 		return FateRefused, qos, waiting

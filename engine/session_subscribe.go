@@ -161,6 +161,9 @@ type subscribing struct {
 }
 
 // subscribeRest is subscribeAll for the filters that have no reason code yet.
+//
+// A filter may have to wait for an ACL source, for the cuts of a move, or for the position of a replay. The connection then pauses,
+// and subscribeRest continues with the same filter, so x must have all progress. One SUBACK answers all filters, in their order.
 func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next {
 	s, ack := c.session, &x.ack
 	for _, f := range p.Filters[len(ack.Codes):] { // [MQTT-3.8.4-5] [MQTT-3.8.4-6]
@@ -171,7 +174,8 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 		} else {
 			b.reply.routeVersion = 0
 			code = c.subscribe(b, f, p.SubscriptionID, &x.at)
-			if x.know = max(x.know, b.reply.routeVersion); code == packet.ServerBusy {
+			x.know = max(x.know, b.reply.routeVersion)
+			if code == packet.ServerBusy { // the other nodes cannot confirm the route
 				if c.version != packet.V5 { // a 3.x client would read its only failure code as a denial, and not retry
 					b.e.sessions.indexSubs(s)
 					return c.endUnconfirmed(b)
@@ -179,6 +183,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 				b.counts[SubscriptionsRefused]++
 				code, x.at.reason = packet.ImplementationSpecificError, subackRefusal
 			}
+			// The code is meaningless: an ACL source has yet to be asked, or has failed.
 			if q := b.unknown; q != nil {
 				if !q.HasFailed {
 					return c.postponeSubscribe(b, *p, x)
@@ -237,6 +242,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	if c.tooLarge(answer) {
 		return c.fail(b, packet.PacketTooLarge)
 	}
+	// A SUBACK promises later messages, so it waits for the store and for the routes on the other nodes.
 	w := wait{at: b.reply.staged, know: x.know, isVolatile: s.hasVolatileRoutes(), kind: packet.TypeSuback}
 	if b.e.links.isUnconfirmed(&w) {
 		b.counts[SubscriptionsUnconfirmed]++
@@ -275,6 +281,9 @@ func (z *Zone) checkFilter(sent, filter string, shared bool) packet.ReasonCode {
 // subscribe handles one filter of a SUBSCRIBE and returns its reason code. at records how far the hooks have run. If
 // b.unknown is set afterwards, the authorization is still unknown and the code is meaningless. So is a success while at.replay is pending
 // or at.awaitsCuts is set.
+//
+// After a wait, it is called again for the same filter. The checks are then repeated, but the hooks that have run are not. The
+// subscription is added only after the last possible wait.
 func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscribeProgress) packet.ReasonCode {
 	z := c.zone.load()
 	group, filter, shared, ok := topic.ParseShare(f.Filter)
@@ -283,7 +292,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		at.reason = err.Error()
 		return packet.TopicFilterInvalid
 	}
-	at.replay = cmp.Or(at.replay, replay)
+	at.replay = cmp.Or(at.replay, replay) // the request of an earlier call may have its position by now
 	if !ok {
 		return packet.TopicFilterInvalid
 	}
@@ -292,22 +301,23 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 	}
 	x := Subscription{Filter: filter, Share: group, QoS: min(f.QoS, z.MaxQoS), // [MQTT-3.2.2-10]
 		NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished, RetainHandling: f.RetainHandling, ID: id}
-	if c.version != packet.V5 && c.bridge {
+	if c.version != packet.V5 && c.bridge { // MQTT 3.x cannot ask for the options that a bridge needs
 		x.RetainAsPublished, x.NoLocal = true, !shared
 	}
 	if shared && f.NoLocal { // [MQTT-3.8.3-4]
 		return packet.UnspecifiedError
 	}
 	if c.mountpoint != "" {
-		if len(c.mountpoint)+len(filter) > packet.MaxString-len(f.Filter)+len(filter) {
+		if len(c.mountpoint)+len(f.Filter) > packet.MaxString {
 			return packet.TopicFilterInvalid
 		}
-		if x.Filter = topic.MountFilter(c.mountpoint, filter); !topic.ValidFilter(x.Filter) {
+		x.Filter = topic.MountFilter(c.mountpoint, filter)
+		if !topic.ValidFilter(x.Filter) {
 			return packet.TopicFilterInvalid
 		}
 	}
 	bare, _ := topic.CutLocal(x.Filter)
-	revision := b.e.revocation.revision.Load()
+	revision := b.e.revocation.revision.Load() // before the rules are checked; it is compared at the end
 	name := func() string {
 		if replay != nil {
 			return replay.prefix + x.Name()
@@ -339,7 +349,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		info := c.describe()
 		before := x.Filter
 		next := 0
-		if at.hooks == hooks {
+		if at.hooks == hooks { // if the hooks have changed during the wait, all of them run again
 			next, x = at.next, at.sub
 		}
 		for ; next < len(hooks.subscribe); next++ {
@@ -350,6 +360,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 				return subackCode(code)
 			}
 		}
+		// The hooks may have changed the subscription.
 		if !x.QoS.Valid() || x.Filter != before && !topic.ValidFilter(x.Filter) {
 			return packet.TopicFilterInvalid
 		}
@@ -358,6 +369,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 			return packet.NotAuthorized
 		}
 		at.hooks, at.next, at.sub = hooks, next, x
+		// The parts were granted for the original filter, and do not apply to another one.
 		if changed, _ := topic.CutLocal(x.Filter); parts != "" && changed != bare {
 			if parts, ok = c.allowedFilter(b, changed, f.QoS); !ok {
 				return refuse(changed)
@@ -366,7 +378,8 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 	}
 	if replay != nil {
 		var code packet.ReasonCode
-		if code, at.reason = c.admitReplay(b, at.replay, &x); code.Failed() || at.replay.isPending() {
+		code, at.reason = c.admitReplay(b, at.replay, &x)
+		if code.Failed() || at.replay.isPending() {
 			return code
 		}
 	} else if c.session.mustAwaitCutsFor(x) {
@@ -420,20 +433,25 @@ func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, cod
 
 // subscribe is Engine.addSub for the new subscription u, on behalf of the connection c, which may be nil. It fails if another user has taken
 // the session over. replay is set for a replay subscription.
+//
+// s.subMu is held from the first check until the router, the session and the store have u, so no other change sees a part of that.
+// The hooks run afterward.
 func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (existed bool, code packet.ReasonCode) {
 	e, x := s.e, u.Subscription
 	s.subMu.Lock()
+	// A replaced connection may still have input. Its SUBSCRIBE counts only while the session belongs to the same user.
 	if s.subState.has(subsClosed) || s.isStub() || (c != nil && s.conn.Load() != c && s.names().Username != c.username) {
 		s.subMu.Unlock()
 		return false, packet.UnspecifiedError
 	}
 	old := s.subs.get(u.name)
 	existed = old != nil
-	if s.kind == kindLink && existed && old.Subscription == x {
+	isRepeated := existed && old.Subscription == x
+	if s.kind == kindLink && isRepeated {
 		s.subMu.Unlock()
 		return true, packet.Success
 	}
-	if s.isPersistent() && e.cannotStore(s.kind == kindLink) && !(existed && old.Subscription == x) {
+	if s.isPersistent() && e.cannotStore(s.kind == kindLink) && !isRepeated { // a client can repeat its subscriptions while the store is full
 		s.subMu.Unlock()
 		return false, packet.QuotaExceeded
 	}
@@ -443,8 +461,9 @@ func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (e
 			return false, packet.ServerBusy
 		}
 		z := s.policy()
-		if z.MaxSubscriptions > 0 && s.subCount() >= z.MaxSubscriptions ||
-			e.hasMaxSubscriptions() || s.lacksRoomToSubscribe() || !e.sessions.reserveSubscription(b, s) {
+		exceedsZone := z.MaxSubscriptions > 0 && s.subCount() >= z.MaxSubscriptions
+		// The tenant's quota comes last, because reserveSubscription counts the subscription.
+		if exceedsZone || e.hasMaxSubscriptions() || s.lacksRoomToSubscribe() || !e.sessions.reserveSubscription(b, s) {
 			s.subMu.Unlock()
 			return false, packet.QuotaExceeded
 		}
@@ -454,8 +473,9 @@ func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (e
 		return false, packet.UnspecifiedError
 	}
 	// [MQTT-3.3.1-9] [MQTT-3.3.1-10] [MQTT-3.3.1-11]
-	feeds := s.kind.has(getsRetained) && replay == nil && x.Share == "" &&
-		(x.RetainHandling == packet.RetainSend || x.RetainHandling == packet.RetainSendIfNew && (!existed || old.isSuspended()))
+	isNew := !existed || old.isSuspended()
+	wantsRetained := x.RetainHandling == packet.RetainSend || x.RetainHandling == packet.RetainSendIfNew && isNew
+	feeds := s.kind.has(getsRetained) && replay == nil && x.Share == "" && wantsRetained
 	u.fedHere = feeds || (existed && old.fedHere)
 	if feeds { // see feedAhead
 		s.mu.Lock()
@@ -465,6 +485,7 @@ func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (e
 	if existed && old.parts() != u.parts() {
 		s.subState.set(subsCoverQueue, false)
 	}
+	// The grant precedes the route, so that the first message finds the permissions.
 	s.addGrant(u)
 	e.router.insert(u, old) // [MQTT-3.8.4-4]
 	s.subs.put(u)
@@ -475,7 +496,7 @@ func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (e
 	// Messages that are retained from now on reach u through routing.
 	owed := feeds && s.isPersistent() && e.retainer.owes(u, s.policy())
 	s.mu.Lock()
-	if old != nil && old.feed != nil {
+	if old != nil && old.feed != nil { // the retained messages that old has yet to get pass to u
 		u.feed, old.feed.u = old.feed, u
 	}
 	if feeds {

@@ -264,6 +264,9 @@ func (f *memberFilter) admits(m *sub) bool {
 
 // pick chooses one of the members with the best rank that f admits, for the message m. It returns nil if there is
 // none. A node counts once for each of its connected members. g.mu is held.
+//
+// The strategy proposes a member. If that one is not available, a scan from its position finds the first that is, or else the best
+// of the others.
 func (g *shareGroup) pick(b *Batch, m *Message, f *memberFilter) (*sub, memberRank) {
 	g.node.mu.Lock()
 	defer g.node.mu.Unlock()
@@ -285,7 +288,7 @@ func (g *shareGroup) pick(b *Batch, m *Message, f *memberFilter) (*sub, memberRa
 		start = int(g.next % uint32(slots))
 		for range len(g.weighted) { // skip all slots of an unavailable node at once
 			m, left := g.at(start)
-			if left == 0 {
+			if left == 0 { // it is a member's own slot, which the scan handles
 				break
 			}
 			if f.admits(m) && m.available() {
@@ -316,6 +319,7 @@ func (g *shareGroup) pick(b *Batch, m *Message, f *memberFilter) (*sub, memberRa
 	}
 	var best *sub
 	bestRank := rankNone
+	// The scan exceeds maxShareScan only while it has found no eligible member at all.
 	for i := 0; i < n && (i < maxShareScan || best == nil); i++ {
 		m := g.members[(start+i)%n].u
 		if !f.admits(m) {
@@ -324,7 +328,7 @@ func (g *shareGroup) pick(b *Batch, m *Message, f *memberFilter) (*sub, memberRa
 		rank := m.rank()
 		if rank == rankAvailable {
 			if strategy == SharedRoundRobin {
-				g.next += uint32(i)
+				g.next += uint32(i) // or this member would also get the turns of those that were skipped
 			}
 			g.sticky = m
 			return m, rankAvailable

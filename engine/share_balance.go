@@ -556,9 +556,13 @@ func (s *Session) hasSpace() bool {
 }
 
 // balance restores the invariant of g. toNodes allows it to pass a backlog to other nodes. g.mu is held.
+//
+// The invariant is described at the top of this file, and in share_order.go for a group that keeps an order. A backlog that cannot
+// move now stays with its holder.
 func (b *Batch) balance(g *shareGroup, toNodes bool) {
 	e := b.e
 	g.generation, g.onDisk, g.hasIdle = e.router.generation.Load(), false, false
+	// The members, their availability or the strategy have changed, or this is the first balance.
 	if now := g.changes.Load(); now != g.seen || g.applied == "" {
 		g.seen, g.allBusy = now, false
 		g.notePersistentMembers(e)
@@ -570,12 +574,14 @@ func (b *Batch) balance(g *shareGroup, toNodes bool) {
 	}
 	g.holderOnline = false // keeps the deliveries below from starting another balance
 	defer func() { g.holderOnline = len(g.holders) > 0 && g.holders[len(g.holders)-1].s.isAttended() }()
+	// The messages of an ended session go first, so that no newer one overtakes them. That may add holders.
 	for i := 0; i < len(g.holders); i++ {
 		if s := g.holders[i].s; !s.isAttended() {
 			b.evacuate(g, s)
 		}
 	}
-	if e.guest != nil || e.closing.Load() || e.halted.Load() || !g.hasAvailableMember() {
+	servesNoClients := e.guest != nil || e.closing.Load() || e.halted.Load()
+	if servesNoClients || !g.hasAvailableMember() {
 		return
 	}
 	// A full store frees space only if its messages are consumed, so they still pass to the members that have room.
@@ -592,8 +598,16 @@ func (b *Batch) balance(g *shareGroup, toNodes bool) {
 	}
 	var served []*Session
 	g.dropHolders(func(h *sub) bool {
-		return !g.onDisk && (b.relieve(g, h) || !g.onDisk && !full && b.rehouse(g, h, toNodes) || toNodes && g.passToNode(b, h, &served))
+		if g.onDisk { // an older holder has pages, which the backlog of h must not overtake
+			return false
+		}
+		if b.relieve(g, h) {
+			return true
+		}
+		mayRehouse := !g.onDisk && !full // relieve has updated g.onDisk
+		return mayRehouse && b.rehouse(g, h, toNodes) || toNodes && g.passToNode(b, h, &served)
 	})
+	// The ticks try again while another node could take the rest, and during a backup.
 	if len(g.holders) > 0 && (e.links.on.Load() && g.hasNodes() || e.hold.Load() != nil) {
 		e.shares.watch(e, g)
 	}

@@ -82,15 +82,20 @@ func (g *shareGroup) hasAllOwners() bool {
 
 // planSort prepares the sort for the new g.owners. before is the previous value, or nil, and wasBehind belongs to its sort. g.mu is
 // held.
+//
+// It moves no message. It decides whether a sort is due, who keeps the backlog meanwhile, and whose new messages have to wait for
+// it.
 func (g *shareGroup) planSort(before *keyOwners, wasBehind map[*Session]bool) {
 	x, list := &g.sort, g.owners.list
 	for _, o := range list {
+		// A sort needs a backlog, and a member that can take it.
 		x.due = x.due || o.rank == rankAvailable && len(g.holders) > 0
-		if !o.persistent || o.u.s.kind == kindLink {
+		isPersistentClient := o.persistent && o.u.s.kind != kindLink
+		if !isPersistentClient {
 			continue
 		}
 		x.eager = x.eager || o.rank == rankAvailable
-		if o.rank != rankAvailable && (x.keeper == nil || o.u.holds) {
+		if o.rank != rankAvailable && (x.keeper == nil || o.u.holds) { // preferably one that has a backlog already
 			x.keeper = o.u
 		}
 	}
@@ -100,6 +105,7 @@ func (g *shareGroup) planSort(before *keyOwners, wasBehind map[*Session]bool) {
 	if !x.due {
 		return
 	}
+	// If a persistent client is connected, a backlog in pages goes only to persistent members. The temporary ones get no keys.
 	paged := x.eager && g.hasPagedBacklog()
 	available := map[*Session]bool{}
 	for i := range list {
@@ -110,7 +116,8 @@ func (g *shareGroup) planSort(before *keyOwners, wasBehind map[*Session]bool) {
 		}
 	}
 	// If members have only joined, the other clients gain no keys, and their new messages need not wait.
-	onlyJoined := before != nil && before.strategy == g.applied && !slices.ContainsFunc(g.holders, func(h *sub) bool { return !available[h.s] })
+	isUnavailable := func(h *sub) bool { return !available[h.s] }
+	onlyJoined := before != nil && before.strategy == g.applied && !slices.ContainsFunc(g.holders, isUnavailable)
 	x.behind = available
 	for i := 0; onlyJoined && i < len(before.list); i++ {
 		if o := &before.list[i]; o.rank == rankAvailable && o.u.s.kind != kindLink && !wasBehind[o.u.s] {

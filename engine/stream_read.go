@@ -97,16 +97,20 @@ func (s *Session) commitStream(ctx context.Context) (arrived <-chan struct{}, er
 }
 
 // readStream answers a query about the stream s.
+//
+// It returns only committed messages, so a crash cannot take back an offset that a reader has seen. If none matches, it waits for up
+// to q.Wait.
 func (c *scanCache) readStream(ctx context.Context, s *Session, q *streamscan.Query) (streamscan.Batch, []byte, error) {
 	for _, f := range q.Filters {
 		if !topic.ValidFilter(f) {
 			return streamscan.Batch{}, nil, ErrBadTopic
 		}
 	}
-	x := c.newScan(s, q)
+	x := c.newScan(s, q) // each Run continues where the previous one has stopped
 	// A reader that is catching up does not wait for a commit.
 	var committed uint64
 	s.view(func(sessionView) { committed = s.stream.committed })
+	// A backward query begins with its newest message, so it can run now only if its whole range is committed.
 	if !q.Backward || q.To <= committed {
 		if err := x.Run(ctx); err != nil || x.IsFull() || q.To <= committed {
 			return x.Result(), x.Data(), err
@@ -116,7 +120,8 @@ func (c *scanCache) readStream(ctx context.Context, s *Session, q *streamscan.Qu
 	defer cancel()
 	for tries := 0; ; tries++ {
 		arrived, err := s.commitStream(ctx)
-		if err != nil && committed > 0 && q.Wait == 0 && s.e.durable.store.Err() != nil { // the history stays readable
+		readsHistory := committed > 0 && q.Wait == 0
+		if err != nil && readsHistory && s.e.durable.store.Err() != nil { // the history stays readable while the store fails
 			err = nil
 		}
 		if err == nil {
@@ -127,6 +132,7 @@ func (c *scanCache) readStream(ctx context.Context, s *Session, q *streamscan.Qu
 		if err != nil || finished || waiting.Err() != nil {
 			return batch, x.Data(), err
 		}
+		// Without a channel, a message is in the queue already, but its publication has not ended. Nothing signals that end.
 		switch {
 		case arrived != nil:
 			select {

@@ -406,18 +406,22 @@ func (r *reader) noteGap() {
 
 // queueSome queues the first messages of the batch, as far as the queue has room, and reports whether it has taken any. Session.mu
 // is held.
+//
+// With QoS 1 or 2 in a persistent session, one record has both the new deliveries and the new position, so a crash neither skips nor
+// repeats a message.
 func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 	s, u, du := r.s, r.u, &b.e.durable
 	z, d := s.policy(), s.persisted.Load()
 	limit, open, _ := s.replayLimit(z)
-	if r.isOver() || u.isSuspended() || !open && len(r.batch.Messages) > 0 {
+	hasMessages := len(r.batch.Messages) > 0 // an empty batch only advances the position, which needs no room
+	if r.isOver() || u.isSuspended() || !open && hasMessages {
 		return false, nil
 	}
 	stored := d != nil && u.QoS > 0
-	if stored && len(r.batch.Messages) > 0 && du.store.Err() != nil && du.uncommitted() >= fullStoreLoad { // like loading, it uses the reserve
+	if stored && hasMessages && du.store.Err() != nil && du.uncommitted() >= fullStoreLoad { // like loading, it uses the reserve
 		return false, ErrStore
 	}
-	if stored && !s.queue.Full(limit, 0) && len(r.batch.Messages) > 0 {
+	if stored && !s.queue.Full(limit, 0) && hasMessages {
 		s.clearLoaded()
 	}
 	var change PageChange
@@ -429,22 +433,28 @@ func (r *reader) queueSome(b *Batch) (progress bool, err error) {
 		if x.Offset < r.offset {
 			continue
 		}
+		// The position passes x whether or not x is queued.
 		r.advance(x.Offset)
 		r.offset++
-		if x.At.UnixNano() < r.since && r.since != 0 || x.At.Before(tenantCreated) {
+		isBeforeStart := x.At.UnixNano() < r.since && r.since != 0
+		if isBeforeStart || x.At.Before(tenantCreated) { // a tenant gets nothing from before its creation
 			continue
 		}
-		if r.since = 0; u.NoLocal && x.From == s.clientID || u.parts().Excludes(x.Topic) {
+		r.since = 0 // the start is found, and only the offsets count from here on
+		skipsOwn := u.NoLocal && x.From == s.clientID
+		if skipsOwn || u.parts().Excludes(x.Topic) {
 			continue
 		}
 		sl := slot{IDs: u.ids, QoS: u.QoS, At: b.now, Flags: flagIf(x.Retain && u.RetainAsPublished, queue.Retain)}
-		if r.unsaved = true; !r.prepare(b, x, &sl) {
+		r.unsaved = true
+		if !r.prepare(b, x, &sl) {
 			continue
 		}
 		if stored {
 			sl.Seq, sl.Flags = s.number(d), sl.Flags|flagIf(u.QoS == 2, queue.Loaded)
 			du.assignNumber(sl.Msg)
-			change.Load, loaded = append(change.Load, LoadedDelivery{Delivery: *recordOf(&sl, b), Message: &sl.Msg.Message}), append(loaded, sl.Msg)
+			change.Load = append(change.Load, LoadedDelivery{Delivery: *recordOf(&sl, b), Message: &sl.Msg.Message})
+			loaded = append(loaded, sl.Msg)
 		}
 		turn := &s.readers.turn
 		turn.Len, turn.Bytes = turn.Len-1, turn.Bytes-int64(sl.Msg.Size())

@@ -50,8 +50,11 @@ func (x *tenantTable) open(name string) (t *tenant, why string) {
 // assignTenant finds the tenant of an authenticated client, which may be none, and changes the names in r to their stored form. The
 // client ID in r has no prefix yet. certName says that the username comes from a verified certificate. If there is any doubt,
 // assignTenant returns why the client must be refused.
+//
+// The listener, the login and the prefix of the username can each name a tenant, and all that do must agree.
 func (e *Engine) assignTenant(r *ConnectRequest, d *Decision, z *Zone, certName bool) (t *tenant, source tenantSource, why string) {
 	name, named := cmp.Or(r.Tenant, d.Tenant), e.tenants.resembled(r.Username)
+	isUsernameUnverified := d.IDOnly || !certName && (d.Result != Allow || d.AnyUsername)
 	switch {
 	case d.Tenant != "" && d.Tenant != name:
 		return nil, 0, fmt.Sprintf("the listener has the tenant %q, but the login names %.40q", name, d.Tenant)
@@ -64,6 +67,7 @@ func (e *Engine) assignTenant(r *ConnectRequest, d *Decision, z *Zone, certName 
 	case d.Tenant != "":
 		source = byLogin
 	case named == nil:
+		// Such a client ID could name a session of that tenant.
 		if other := e.tenants.resembled(r.ClientID); other != nil {
 			return nil, 0, fmt.Sprintf("the client has no tenant, but its client ID begins with %q", other.prefix)
 		}
@@ -71,7 +75,7 @@ func (e *Engine) assignTenant(r *ConnectRequest, d *Decision, z *Zone, certName 
 			return nil, 0, "the client has no tenant, and tenants.required is on"
 		}
 		return nil, 0, ""
-	case d.IDOnly || !certName && (d.Result != Allow || d.AnyUsername):
+	case isUsernameUnverified: // only the prefix names the tenant, and any client could send it
 		return nil, 0, fmt.Sprintf("the username has the prefix %q, but the login has not verified the username", named.prefix)
 	default:
 		name = named.name
@@ -79,7 +83,8 @@ func (e *Engine) assignTenant(r *ConnectRequest, d *Decision, z *Zone, certName 
 	if t, why = e.tenants.open(name); t == nil {
 		return nil, 0, why
 	}
-	if named == nil || !z.UseUsernameAsID || r.ClientID != r.Username {
+	idHasPrefix := named != nil && z.UseUsernameAsID && r.ClientID == r.Username // it is a copy of the prefixed username
+	if !idHasPrefix {
 		r.ClientID = t.prefix + r.ClientID
 	}
 	if named == nil && r.Username != "" {

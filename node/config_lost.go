@@ -17,6 +17,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
+// A configuration file or an environment variable can go missing, and the defaults would then admit more clients than the operator
+// intended. The node therefore records what each of these two layers restricts, and refuses a configuration that ends such a
+// restriction by omission. The error has a short code. The operator either states the new value, or accepts the loss by setting
+// config.AcceptLossKey to that code.
+
 // restrictionsFiles, in the data directory, each hold a restrictionsRecord. No default can stand in for a mountpoint, a client CA or a
 // port that was off, so a node must remember them. A layer that restricts nothing has no file.
 var restrictionsFiles = []struct {
@@ -50,6 +55,7 @@ func (n *Node) runtimeOf(base *config.Config) config.Runtime {
 		r.TenantZones = append(r.TenantZones, t.Zone)
 	}
 	for _, d := range n.pluginDescriptors() {
+		// A stored state takes precedence over the list of plugins in the configuration.
 		switch isLoaded, isStored := (*pluginStates)(n).Active(d.Name); {
 		case isLoaded, !isStored && d.IsListedIn(base):
 			r.Running = append(r.Running, d.Name)
@@ -66,7 +72,8 @@ func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
 	runtime := n.runtimeOf(base)
 	cfg, _ := n.layered(base, runtime.Overrides) // applying the configuration logs the invalid values
 	var losses []config.Loss
-	var file config.Restrictions
+	var ofFile config.Restrictions // what the configuration file restricted
+	// The code is a hash of the records and the losses, so it accepts exactly these losses, and only until the next load.
 	sum := sha256.New()
 	for _, f := range restrictionsFiles {
 		text, err := os.ReadFile(dir.file(f.name))
@@ -76,17 +83,18 @@ func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
 		}
 		sum.Write(text)
 		switch {
-		case errors.Is(err, fs.ErrNotExist):
+		case errors.Is(err, fs.ErrNotExist): // the layer restricted nothing
 		case err == nil:
 			losses = append(losses, was.LostIn(cfg, runtime)...)
-		case base.Restrictions(f.layer, n.authPlugins()).IsEmpty(): // the record exists only for a layer that restricted something
+		case base.Restrictions(f.layer, n.authPlugins()).IsEmpty():
+			// The record is unreadable, but its existence shows that the layer restricted something, and now it restricts nothing.
 			what := fmt.Sprintf("unknown restrictions, because %s cannot be read: %v", absolute(dir.file(f.name)), config.FileError(err))
 			losses = append(losses, config.Loss{What: what, Layer: f.layer})
-		default:
+		default: // the layer still restricts something, so a loss is not certain
 			n.logging.Always.Warn("cannot read which restrictions the configuration had: check that none is missing", "file", absolute(dir.file(f.name)), "err", err)
 		}
 		if f.layer == config.OriginFile {
-			file = was.Restrictions
+			ofFile = was.Restrictions
 		}
 	}
 	for _, l := range losses {
@@ -97,7 +105,7 @@ func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
 	if len(losses) == 0 || accepts(cfg) || accepts(base) { // an old runtime value must not hide a flag or a variable
 		return nil
 	}
-	return errors.New(config.DescribeLosses(losses, file, code))
+	return errors.New(config.DescribeLosses(losses, ofFile, code))
 }
 
 // checkConfigLoss prevents a start that would end a restriction. It runs before the store opens, so that no session is touched.

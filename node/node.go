@@ -195,8 +195,12 @@ func loadSettings(settings map[string]string, extra ...plugins.Descriptor) (*con
 }
 
 // start builds the components in dependency order. Goroutines that outlive the start use the context background.
+//
+// The listeners serve clients only after the metadata, the sessions and the plugins are in place. A failure returns at once, and
+// close releases what has been built.
 func (n *Node) start(ctx, background context.Context, directorySettings map[string]string, storeOptions func(*store.Options)) error {
 	warnPlatform(n.log, runtime.GOOS, n.Config())
+	// These checks need only the configuration, so they precede the opening of the metadata.
 	if _, err := readBootstrapFile(n.Config()); err != nil {
 		return err
 	}
@@ -250,6 +254,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 		return err
 	}
 	n.queueMemory = n.queueMemoryBytes(cfg, memoryLimit)
+	// The engine restores the sessions before any client can connect.
 	if err := n.startEngine(ctx, memoryLimit); err != nil {
 		return err
 	}
@@ -267,6 +272,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	n.reportRecovery(background)
 	n.background.Go(func() { n.reportLostSecrets(background) })
 	n.background.Go(func() { n.checkStore(background) })
+	// The control socket opens here. The HTTP listeners open later, with their plugins.
 	if err := n.startManagement(); err != nil {
 		return err
 	}
@@ -275,6 +281,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	}
 	n.background.Go(func() { n.mgmt.services.Tenants.Run(background) })
 	n.checkEMQX5()
+	// A new member gets the settings of its cluster first, so that it starts the same plugins.
 	n.inherit(ctx, func(ctx context.Context) { n.reportRejected(n.Reconfigure(ctx)) })
 	for _, ignored := range n.plugins.ListIgnoredKeys(n.Config()) {
 		n.logNotice(ignored)
@@ -294,6 +301,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.openChallengeListener(); err != nil {
 		return err
 	}
+	// This only binds the listeners. They accept clients from Serve on, after the wait for the cluster.
 	if err := n.openMQTT(); err != nil {
 		return err
 	}
@@ -326,6 +334,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 		f.Changed() // the first call records the version that was loaded
 	}
 	n.reportClosedListeners()
+	// Nothing below can fail.
 	n.confirmStart(ctx)
 	close(n.serving)
 	n.openListeners(false) // the metadata may have changed since they were bound
@@ -495,7 +504,8 @@ func (n *Node) Close(ctx context.Context) error {
 	return n.closeErr
 }
 
-// close also cleans up after a failed start, so any component may be nil.
+// close stops the components, from the listeners to the stores. A step that fails does not prevent the later ones. It also
+// cleans up after a failed start, so any component may be nil.
 func (n *Node) close(ctx context.Context) error {
 	var errs []error
 	try := func(what string, err error) {
@@ -511,9 +521,9 @@ func (n *Node) close(ctx context.Context) error {
 		n.mgmt.server.Drain(quarter)
 		cancel()
 	}
-	n.handOverSessions(ctx)
+	n.handOverSessions(ctx) // it needs the engine and the links
 	isGraceful := isClosed(n.serving) && !n.restarting.Load()
-	if isGraceful {
+	if isGraceful { // a damaged journal can be rewritten only while the engine has its content
 		try("store", n.saveJournal(ctx))
 	}
 	if n.replicator != nil {
@@ -544,6 +554,7 @@ func (n *Node) close(ctx context.Context) error {
 	if n.driver != nil {
 		try("connections", n.driver.Close(ctx))
 	}
+	// The background work uses the registry and both stores, so it ends before they close.
 	n.stopBackground()
 	n.background.Wait()
 	if n.registry != nil {
@@ -562,7 +573,7 @@ func (n *Node) close(ctx context.Context) error {
 		try("metadata", n.meta.SaveBeforeClose(ctx))
 	}
 	if n.cluster != nil {
-		if n.meta != nil && n.meta.Leads() {
+		if n.meta != nil && n.meta.Leads() { // this spares the other nodes an election timeout
 			if err := n.meta.HandOver(); err != nil {
 				n.log.Debug("leadership transfer failed", "err", err)
 			}

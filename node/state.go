@@ -38,24 +38,29 @@ func reasonIf(applies bool, reason error) error {
 func (n *Node) status() gate.Status {
 	facts := n.gate.Facts()
 	facts[gate.Starting] = n.checkServing()
+	// What the start is waiting for replaces the general reasons, but adds no condition.
+	isCatchingUp := facts[gate.CatchingUp] != nil
 	if cause := n.unsafeStart.Load(); cause != nil {
-		facts[gate.CatchingUp] = reasonIf(facts[gate.CatchingUp] != nil, *cause)
+		facts[gate.CatchingUp] = reasonIf(isCatchingUp, *cause)
 		if errors.Is(facts[gate.Starting], errStarting) {
 			facts[gate.Starting] = *cause
 		}
 	}
-	if n.cluster != nil && facts[gate.Starting] == nil {
+	// The components below are asked only while the node runs, because the start may not have built them yet.
+	isRunning := facts[gate.Starting] == nil
+	if n.cluster != nil && isRunning {
 		outage := cmp.Or(n.cluster.CheckAside(), n.cluster.CheckMembership()) // it explains why a new member makes no progress
-		facts[gate.CatchingUp] = reasonIf(facts[gate.CatchingUp] != nil, cmp.Or(outage, facts[gate.CatchingUp]))
+		facts[gate.CatchingUp] = reasonIf(isCatchingUp, cmp.Or(outage, facts[gate.CatchingUp]))
 		facts[gate.Drain] = reasonIf(n.drain.Status() != nil, errDraining)
 		facts[gate.NoQuorum] = cmp.Or(outage, n.replicator.CheckReady(), n.checkMinority())
 		facts[gate.DiskFull] = n.drain.CheckEvacuation()
 		facts[gate.LoginRejected] = n.checkOwnLogins()
-		if cmp.Or(facts[gate.Drain], facts[gate.NoQuorum]) != nil { // the role must not hide them; the gate still enforces it
+		// The role precedes these two conditions, and would hide them. The gate still enforces it, because facts is a copy.
+		if facts[gate.Drain] != nil || facts[gate.NoQuorum] != nil {
 			facts[gate.Tiebreaker] = nil
 		}
 	}
-	if facts[gate.Starting] == nil {
+	if isRunning {
 		facts[gate.ListenerClosed] = n.checkListeners()
 	}
 	return gate.Derive(facts)
@@ -75,7 +80,8 @@ func (n *Node) checkOwnLogins() error {
 	return nil
 }
 
-// describeService implements cluster.Options.Service.
+// describeService implements cluster.Options.Service. It lists the plugins whose logins work only while the node is serving or
+// degraded, because the other members compare their own with them; see checkOwnLogins.
 func (n *Node) describeService() cluster.Service {
 	service := cluster.Service{State: n.status().State}
 	if isClosed(n.serving) {
@@ -111,6 +117,7 @@ func (n *Node) checkReadyForRole() error {
 	if s := n.status(); s.State != gate.Voting {
 		return s.Check(gate.Ready)
 	}
+	// The state Voting means that no stricter condition applies, and status has ruled out a drain and a lost quorum.
 	return reasonIf(len(n.cluster.Servers()) == 0, errNoServer)
 }
 
@@ -142,7 +149,9 @@ const (
 // enforceState makes the engine, and so every listener and gateway, follow the node's state.
 func (n *Node) enforceState() {
 	changed := make(chan struct{}, 1)
+	// A member without a leader may lack new users, so it reports a failed login as a temporary error.
 	n.engine.SetLoginDoubt(func() bool { return !n.meta.HasLeader() && len(n.meta.Members()) > 1 })
+	// This function must not block, so the goroutine below maintains the alarm and disconnects clients.
 	n.gate.Follow(func(s gate.Status) {
 		code := packet.Success
 		if s.Check(gate.Handover) != nil { // the engine of a tiebreaker refuses clients by itself, but takes over from its guests
@@ -169,10 +178,11 @@ func (n *Node) watchRefusal(ctx context.Context) {
 	defer n.engine.Alarms().Clear(alarm.NotServing.ID())
 	for began := time.Now(); ; {
 		s := gate.Derive(n.gate.Facts())
-		if s.Check(gate.Devices) == nil || s.Cause == gate.Tiebreaker {
+		if s.Check(gate.Devices) == nil || s.Cause == gate.Tiebreaker { // a tiebreaker is meant to reject clients
 			return
 		}
-		if s.State == gate.Retired || s.Cause == gate.Expected {
+		isNoMember := s.State == gate.Retired || s.Cause == gate.Expected
+		if isNoMember {
 			n.engine.DisconnectClients(ctx, errNoMember.Error())
 		} else if s.Cause == gate.Refused {
 			n.engine.DisconnectClients(ctx, "the node is refused by its cluster")
@@ -181,13 +191,15 @@ func (n *Node) watchRefusal(ctx context.Context) {
 				n.log.Error("clients disconnected: the node cannot store metadata", "clients", count, "err", err)
 			}
 		}
+		// An empty summary clears the alarm.
 		summary := ""
 		if time.Since(began) >= alarmDelay && s.Cause != gate.CatchingUp { // that ends by itself, or has alarms of its own
 			summary = s.Reason.Error()
 		}
 		a := alarm.NotServing.New(summary)
 		isPlanned := s.Cause == gate.Outside || s.Cause == gate.Joining || s.Cause == gate.Stale // by a leave, a join or a restart
-		if isPlanned || s.Cause == gate.Inheriting && time.Since(began) < inheritTime {
+		mayStillInherit := s.Cause == gate.Inheriting && time.Since(began) < inheritTime
+		if isPlanned || mayStillInherit {
 			a.Severity = alarm.Warning
 		}
 		admin.SetAlarm(n.engine.Alarms(), a)

@@ -289,7 +289,7 @@ func (e *Engine) refusalCode() packet.ReasonCode {
 
 func (e *Engine) refusesClients() bool { return e.refusalCode() != packet.Success }
 
-// This part connects the engine to package permission, which makes every decision about access.
+// The code below connects the engine to package permission, which makes every decision about access.
 
 // policy returns the present authorization chain.
 func (e *Engine) policy() permission.Policy {

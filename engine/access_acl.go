@@ -184,7 +184,8 @@ func (e *Engine) CleanACLAll() {
 	e.aclChanges.Add(1)
 }
 
-// This part handles a packet whose authorization is unknown, because an ACL source has failed. Package backend decides when that is so.
+// The code below handles a packet whose authorization is unknown, because an ACL source has failed. Package backend decides when
+// that is so.
 
 // unknownCode tells an MQTT 5 client that its authorization is unknown. PUBACK and SUBACK have no code for an
 // unavailable server. This one is also sent for a full store, and bridges and gateways retry after it.

@@ -13,7 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// This part has the events that make sessions outdated. Each marks them, and leaves the rest to Session.reconcile.
+// This file has the events that make sessions outdated. Each marks them, and leaves the rest to Session.reconcile.
 
 // revocation is the state for withdrawing access from clients that already have it.
 type revocation struct {

@@ -13,9 +13,11 @@ import (
 // accessQueue runs the checks of outdated sessions in the background. It has at most one job for each session.
 //
 // A job first passes the line for judging, which queries no source and is therefore never slow. If it lacks answers, it then takes
-// turns in the line of their source (access_queue.go). It ends when nothing is missing, or waits for a timer and begins again.
+// turns in the line of their source. It ends when nothing is missing, or waits for a timer and begins again.
+//
+// mu guards the jobs and all lines, including those of the sources. A caller may hold Session.mu and Conn.mu.
 type accessQueue struct {
-	mu       sync.Mutex // guards the jobs and all lines; only wheel.mu is taken under it
+	mu       sync.Mutex
 	jobs     map[*Session]*accessJob
 	judging  accessLine
 	scanning accessLine // for progress.scans, which reads from disk

@@ -11,7 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// This part counts and explains the messages that the rules hide, and the filters that they refuse.
+// This file counts and explains the messages that the rules hide, and the filters that they refuse.
 
 // dropWithheld is the reason for ending a delivery that the permissions hide. Batch.dropped does not count it as a drop.
 const dropWithheld = "withheld"

@@ -248,9 +248,11 @@ func (c *Conn) postponeSubscribe(b *Batch, p packet.Subscribe, x subscribing) Ne
 
 // willsInProgress holds the wills that are passing through the Publish hooks, by client ID. It lets Engine.Authorized
 // find the access rules of a client that has already disconnected.
+//
+// mu is a leaf lock that guards the map. n is its length, so a lookup usually takes no lock.
 type willsInProgress struct {
 	n  atomic.Int32
-	mu sync.Mutex // no other lock is taken under it
+	mu sync.Mutex
 	m  map[string]*will
 }
 

@@ -150,7 +150,7 @@ func (p *plan) report(b *Batch, k *check, c change) {
 //	message for BacklogWait.
 //
 // The permissions say which messages are kept in that way, and Conn.write does not send them. A queue is first in, first out, so it
-// stalls at the first one. This file finds out whether that blocks an allowed message, and ends the wait.
+// stalls at the first one. The code below finds out whether that blocks an allowed message, and ends the wait.
 
 // BacklogWait is how long denied messages may block an allowed one before they are dropped.
 const BacklogWait = 15 * time.Second

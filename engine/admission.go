@@ -25,7 +25,8 @@ type Admission struct {
 	// bypassedUntil is in the future if a client has recently logged in without an auth pool.
 	bypassedUntil atomic.Int64
 
-	mu                   sync.Mutex // no other lock is taken under it
+	// mu is a leaf lock that guards the pacers. A handshake needs the permission of both.
+	mu                   sync.Mutex
 	loginPace, claimPace overload.Pacer
 }
 
@@ -182,10 +183,12 @@ const (
 
 // claimGate limits how many connecting clients claim their IDs and move their sessions at once. A claim is never canceled,
 // so the other clients wait before it, in an auth pool, where the broker notices if they leave.
+//
+// mu is a leaf lock that guards the slots. A claim that loses its slot continues, but is no longer counted.
 type claimGate struct {
 	pool *authPool
 
-	mu    sync.Mutex // no other lock is taken under it
+	mu    sync.Mutex
 	slots overload.Slots
 }
 

@@ -15,6 +15,8 @@ import (
 
 // chain is an ordered list of authenticators or authorizers. It is copied on write, so readers take no lock. The
 // operations that change it are functions, because importers would compile methods again.
+//
+// mu serializes the changes, each of which replaces both entries and bare. It is not held while an entry is called.
 type chain[T any] struct {
 	entries atomic.Pointer[[]chainEntry[T]] // in evaluation order; never modified in place
 	bare    atomic.Pointer[[]T]             // the values of entries
@@ -260,7 +262,8 @@ func (c *Conn) adviseNewcomer(hs *handshake) string {
 	return "a login is required; the broker's log says how to add one"
 }
 
-// authMethods holds the enhanced authentication methods by name.
+// authMethods holds the enhanced authentication methods by name. mu is a leaf lock that guards the map, so it is not held while a
+// method is called.
 type authMethods struct {
 	mu sync.RWMutex
 	m  map[string]*authMethod

@@ -352,7 +352,7 @@ func (c *Conn) refuseUnavailable(b *Batch) Next {
 	return Stop
 }
 
-// This part handles a client that logs in again while its earlier attempt still waits in an auth pool. The broker does not
+// A client may log in again while its earlier attempt still waits in an auth pool. The broker does not
 // always notice that a client has given up: the FIN can be lost, or can wait behind unread packets.
 
 // loginAttempt identifies a login, so that its retry can be recognized.

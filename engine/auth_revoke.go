@@ -202,10 +202,10 @@ func (c *Conn) recheckLogin(b *Batch) {
 }
 
 // spellingIndex finds the connections that a ban on another spelling of their client ID applies to. It omits those whose ID is its own
-// comparison key, because the session table finds them. mu is a leaf lock.
+// comparison key, because the session table finds them. mu is a leaf lock that guards the map, in which no list is empty.
 type spellingIndex struct {
 	mu    sync.Mutex
-	byKey map[string][]*Conn // guarded by mu
+	byKey map[string][]*Conn
 }
 
 // spellingKey returns the key of a connection that has a session, and whether the index has such a connection.

@@ -17,7 +17,7 @@ type BackupHold struct {
 	e        *Engine
 	released chan struct{}
 
-	mu       sync.Mutex // a leaf lock
+	mu       sync.Mutex // a leaf lock that guards only handedOn
 	handedOn []slot     // see noteHandedOn
 }
 

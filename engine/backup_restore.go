@@ -586,7 +586,7 @@ func (n *RestoreEstimate) Total() Footprint {
 // and a full store takes messages again only when half a segment is free.
 func (n *RestoreEstimate) garbage(size int64) int64 { return min(n.SegmentSize*3/2, size) }
 
-// This part keeps a restore from outrunning the store's cleaner. Paging writes each message twice, and leaves the first copy as garbage.
+// A restore must not outrun the store's cleaner. Paging writes each message twice, and leaves the first copy as garbage.
 
 // batchFraction is the denominator of the part of the store that one batch may take. A store that is not congested has room for that.
 const batchFraction = 32

@@ -221,7 +221,7 @@ func (p *Snapshot) Close() {
 	*p = Snapshot{e: p.e}
 }
 
-// This part turns a snapshot into items. Queues that share messages on disk take turns, one page file at a time. Each such *round*
+// The code below turns a snapshot into items. Queues that share messages on disk take turns, one page file at a time. Each such *round*
 // has a message once, and a restore needs only the messages of one round in memory to keep them shared.
 
 // Items yields the retained messages and tombstones in topic order, and then a part with the given name. An item is

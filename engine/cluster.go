@@ -26,12 +26,12 @@ import (
 //
 // The operations that are called regardless then do nothing that a client could notice, except that Session.appendPage queues its page.
 
-// cluster has the operations that concern several parts of the clustered half.
+// cluster has the operations that concern several parts of the clustered half. mu is a leaf lock that guards only the set of guests.
 type cluster struct {
 	e         *Engine
 	unclaimed unclaimed
 
-	mu     sync.Mutex           // a leaf; guards guests
+	mu     sync.Mutex
 	guests map[*Engine]struct{} // the guests of e that have not been halted
 }
 
@@ -142,7 +142,7 @@ func (c *cluster) addLost(lost *lostConnection) { c.e.homes.trails.addLost(lost)
 
 func (c *cluster) endLost(lost *lostConnection) { c.e.homes.trails.endLost(lost) }
 
-// This part carries the calls between two engines. The pager, streams and claims use them.
+// The code below carries the calls between two engines. The pager, streams and claims use them.
 
 // The requests between the pagers of two nodes.
 const (

@@ -77,6 +77,8 @@ type Conn struct {
 
 	received struct{ bytes, packets, messages atomic.Int64 }
 
+	// mu guards the output and the other fields below. Only the goroutine that has set writing calls Transport.Write, and it
+	// releases mu for that. A caller may hold Session.mu, and must not take it while it holds mu.
 	mu             sync.Mutex
 	out            *output.Buffer    // output buffer; nil when empty
 	wait           *deferred         // packets that wait for a store commit; usually nil

@@ -4,7 +4,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// This part has the operations that gateways need because their protocols differ from MQTT.
+// This file has what a connection needs if its client does not speak standard MQTT: first the operations for gateways, whose
+// protocols differ, and then the workarounds for devices.
 
 // sessionOwner returns the username that is recorded in the session of an admitted client.
 func (c *Conn) sessionOwner() (username string, ok bool) {
@@ -74,7 +75,7 @@ func (c *Conn) DoSynchronously(f func(b *Batch)) {
 	})
 }
 
-// This part has the workarounds for nonconforming devices. See packet.Connect.Lenient for those that apply to CONNECT.
+// The workarounds for nonconforming devices follow. See packet.Connect.Lenient for those that apply to CONNECT.
 
 // decodeLenient retries a PUBLISH that failed to decode, this time allowing packet ID 0. It applies only to MQTT 3.x
 // clients in a zone with Zone.Lenient set, and reports whether the packet is now valid.

@@ -451,7 +451,7 @@ func (e *Engine) Progress() {
 }
 
 // Disconnecting a fleet does more harm than a short disturbance. A replicated journal that cannot commit therefore holds at first: its Err stays
-// nil, so messages wait for their acknowledgments as they do for a slow disk. This file limits what accumulates meanwhile, and
+// nil, so messages wait for their acknowledgments as they do for a slow disk. The code below limits what accumulates meanwhile, and
 // Conn.answerPing keeps the waiting clients from giving up.
 
 // holdingStore is a Store that can hold.

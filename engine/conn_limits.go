@@ -134,9 +134,10 @@ func (c *Conn) throttle(b *Batch, rest []byte) Next {
 	return c.pauseUntil(b, forMessageRate, max(l.bytesPaid, b.now+l.messageDelay(b.now)))
 }
 
-// sharedBucket is a token bucket that several goroutines use.
+// sharedBucket is a token bucket that several goroutines use. mu is a leaf lock that guards the bucket, whose time never runs
+// backward.
 type sharedBucket struct {
-	mu     sync.Mutex // a leaf lock
+	mu     sync.Mutex
 	bucket tokenbucket.Bucket
 	now    int64 // the latest instant so far, because each goroutine reads the clock only once per round
 }
@@ -167,8 +168,10 @@ const maxKeptBuckets = 1 << 15
 
 // keptBuckets holds the publish limit's buckets of clients that have disconnected, so that a reconnect does not refill them. When
 // the current generation is full, it replaces the previous one.
+//
+// mu is a leaf lock that guards both generations. Neither has more than maxKeptBuckets, and a bucket that is missing counts as full.
 type keptBuckets struct {
-	mu                sync.Mutex                    // a leaf lock
+	mu                sync.Mutex
 	current, previous map[uint64]tokenbucket.Bucket // by the hash of the client ID
 	// The instants at which all buckets of each generation are full again.
 	currentFull, previousFull int64

@@ -10,13 +10,16 @@ import (
 
 // lostConnections are the clients that were connected when the previous process crashed, or when a node was lost, until
 // they are reported.
+//
+// mu guards the queue, the records and the offers. A record is listed and staged under one hold of mu, so a rewrite of the journal
+// cannot miss it. Only the mutex of the store and leaf locks are taken under it.
 type lostConnections struct {
 	e          *Engine
 	unreported atomic.Bool  // ReportLostConnections has work to do
 	pending    atomic.Int64 // connections that are queued or being reported
 	lateLog    loglimit.Limiter
 
-	mu      sync.Mutex                 // only the store's mutex and leaf locks may be taken under it
+	mu      sync.Mutex
 	queue   []*lostConnection          // connections that no worker has taken yet
 	workers int                        // goroutines that take from queue
 	records map[uint64]*StoredSession  // the stored records of all connections, offers and waiting wills, by number
@@ -215,7 +218,7 @@ func (x *StoredSession) isOffer() bool { return x.Arrival != nil && !x.Arrival.S
 
 // A session that ends with its connection is not persisted, so a crash would lose its will and its ClientDisconnected
 // event. A connection record preserves both. It is stored as a session with an expiry interval of 0, and is never
-// restored as a session; see conn_lost.go.
+// restored as a session.
 //
 // A will is committed before the CONNACK, except in a cluster without replication, where another node keeps it instead.
 // All other records are written in the background, and only for connections that last, so they do not slow down a

@@ -40,7 +40,11 @@ const (
 	keepAliveCheckInterval = int64(10 * time.Second)
 )
 
-// A connPause is the state of one paused connection.
+// A connPause is the state of one paused connection. The connection has it from the first wait until its backlog is empty, so input
+// is handled in order.
+//
+// mu guards the wait and the backlog, to which the driver adds while another goroutine takes from it. It is not held while input is
+// handled, and is taken before the lock of an auth pool.
 type connPause struct {
 	c     *Conn
 	timer timer
@@ -49,7 +53,7 @@ type connPause struct {
 	// heardAt takes the place of Conn.lastSeen, which follows the handling of packets and not their arrival.
 	heardAt atomic.Int64
 
-	mu            sync.Mutex // taken before the lock of an auth pool
+	mu            sync.Mutex
 	reason        pauseReason
 	call          *poolCall // what it waits for in an auth pool, or nil
 	backlog       inputBacklog

@@ -432,7 +432,7 @@ func (c *Conn) reportRejection(b *Batch, code packet.ReasonCode, why string) {
 // publishedQoS0 is the lowest bit of Conn.published.
 const publishedQoS0 = 1
 
-// This part enforces Zone.StrictTopics and Zone.MaxPayloadSize.
+// The code below enforces Zone.StrictTopics and Zone.MaxPayloadSize.
 
 // isPortable reports whether every client must accept a text. Section 1.5.4 of MQTT 5.0 lets a receiver treat a control character or
 // a noncharacter as a malformed packet, and libmosquitto does so again at each reconnection.

@@ -46,9 +46,10 @@ type takeover struct {
 	finished chan struct{} // closed when the connection finishes, unless it has done so before
 }
 
-// endingConns holds the occupants that have left their sessions.
+// endingConns holds the occupants that have left their sessions. A client ID has at most one, and each postponed report is taken
+// only once. mu is a leaf lock that guards both maps.
 type endingConns struct {
-	mu      sync.Mutex // a leaf
+	mu      sync.Mutex
 	of      map[string]*Conn
 	reports map[*Conn]endReport // those that Conn.end has postponed, and that nobody has taken
 

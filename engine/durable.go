@@ -50,6 +50,9 @@ type barrier struct {
 }
 
 // durability is the engine's state around its store.
+//
+// mu is a leaf lock that guards the lists of those who wait for a commit. releaseCommitted takes the lists away while it works, so
+// they are complete only under answering, which is taken before every lock that a delivery takes.
 type durability struct {
 	store    Store         // nil if nothing is persisted
 	_        cacheLinePad  // every publisher reads store, and those of persisted messages write the counters
@@ -63,8 +66,8 @@ type durability struct {
 	// another delivery, the message is staged again.
 	rewritten atomic.Uint64
 
-	answering sync.Mutex      // serializes releaseCommitted
-	mu        sync.Mutex      // a leaf lock; guards the fields below
+	answering sync.Mutex // serializes releaseCommitted
+	mu        sync.Mutex
 	pending   []*Conn         // connections whose output waits for a commit
 	blocked   []*Session      // connected sessions whose deliveries wait for a commit
 	callers   []caller        // API callers that wait for a commit

@@ -11,7 +11,7 @@ import (
 // A message that many sessions have queued comes back once for each of them, when they load their pages or arrive from another
 // node. This file recognizes the repetitions, so that one copy serves them all, in memory and in the journal.
 
-// sharedMessages is a table of such messages. The store forgets a message with its last delivery, so each also has a delivery
+// sharedMessages is a table of the repeated messages. The store forgets a message with its last delivery, so each also has a delivery
 // to the holder, a stored session that a restore discards.
 //
 // The invariant is that the journal has every message in the table. A delivery may therefore refer to one without staging it, if

@@ -299,7 +299,7 @@ type Histogram struct {
 }
 
 // Five kinds of state have no field in StoredSession or StoredSubscription. Each is a *mark*: a value of another field that cannot
-// occur otherwise. This file converts them to and from the stored form, and no other file knows their values.
+// occur otherwise. The code below converts them to and from the stored form, and no other code knows their values.
 //
 //	State                   Field                     Mark
 //	A verified username     StoredSession.Zone        a suffix

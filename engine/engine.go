@@ -189,8 +189,8 @@ type Engine struct {
 	ctx                              context.Context  // canceled by Close; ends blocking calls and background work
 	cancel                           context.CancelFunc
 
-	traceMu  sync.Mutex // serializes the changes of traces
-	stepping sync.Mutex // held during Advance
+	traceMu  sync.Mutex // a leaf lock; serializes the changes of traces
+	stepping sync.Mutex // held during Advance, which publishes messages; guards the fields that only Advance uses
 }
 
 // New creates an engine and restores the content of o.Store, if any. Timers do not run until [Engine.Run] or

@@ -241,7 +241,8 @@ func (e *Engine) fireTimers(rounds int) {
 // maxPumps limits the rounds of retained-message delivery in one call of Advance.
 const maxPumps = 1000
 
-// pumpList holds the sessions that are ready for more retained messages.
+// pumpList holds the sessions that are ready for more retained messages. mu is a leaf lock that guards the list. Each addition
+// signals wake, so Run misses none.
 type pumpList struct {
 	mu   sync.Mutex
 	list []*Session
@@ -289,12 +290,15 @@ func (e *Engine) runPumps(rounds int) {
 const retryInterval = 200 * time.Millisecond
 
 // A task is background work that one goroutine does at a time. The goroutine exists only while there is work.
+//
+// mu guards the three flags. A start during a run causes one more run, so no request is lost. mu is not held during the run, and
+// only the locks of the workers and the timers are taken under it.
 type task struct {
 	e     *Engine
 	run   func() (unfinished bool) // an unfinished task is repeated after retryInterval
 	timer timer                    // ends the pause
 
-	mu             sync.Mutex // only the locks of the workers and the timers are taken while it is held
+	mu             sync.Mutex
 	running, again bool
 	pausing        bool
 }
@@ -352,7 +356,8 @@ func (t *task) fire(*Batch) {
 	t.start()
 }
 
-// workers tracks the goroutines that run blocking or long tasks.
+// workers tracks the goroutines that run blocking or long tasks. mu is a leaf lock that orders start and wait, so no goroutine
+// starts once the wait has begun.
 type workers struct {
 	mu     sync.Mutex
 	wg     sync.WaitGroup

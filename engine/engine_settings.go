@@ -341,7 +341,8 @@ type connZone struct{ atomic.Pointer[zoneRef] }
 
 func (z *connZone) load() *Zone { return z.Load().load() }
 
-// zoneTable holds all zones by name.
+// zoneTable holds all zones by name. A name keeps its zoneRef forever, so connections and sessions see a change without a lock. mu
+// guards the map, and no other lock of the engine is taken under it.
 type zoneTable struct {
 	mu sync.Mutex
 	m  map[string]*zoneRef

@@ -175,7 +175,7 @@ func (e *Engine) idleTime(now int64) time.Duration {
 
 // A machine without a real-time clock starts with a time in the past, so the restore underestimates the downtime. What it has
 // restored therefore remembers its stored wall time, and becomes older once the clock is set. Messages do so by themselves
-// (message.Received). This file corrects the deadlines. It only brings them forward, and repeating it changes nothing.
+// (message.Received). The code below corrects the deadlines. It only brings them forward, and repeating it changes nothing.
 
 // keepsTime reports whether the At of a restored message stays as it was stored: because its true age is still unknown, or because
 // it is history from which no expiry counts.

@@ -20,8 +20,8 @@ import (
 // it publishes nothing itself, and asks its host who may own a session.
 //
 // Sessions leave by ordinary moves and take their wills along. Everything else goes to the host, which is the node's own
-// engine. guest_handover.go hands over the wills of clean sessions, guest_handover.go the retained messages, and
-// guest.go decides when the other nodes no longer need the guest.
+// engine. guest_handover.go hands over the retained messages and the wills of clean sessions. This file has the guest itself, and
+// decides when the other nodes no longer need it.
 
 // guest is the additional state of a guest engine.
 type guest struct {

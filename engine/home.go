@@ -143,7 +143,8 @@ type MoveResult struct {
 	Except []string
 }
 
-// homes holds the engine's state for the cluster's client registry.
+// homes holds the engine's state for the cluster's client registry. mu is a leaf lock that guards only the outages. A node has an
+// entry from the first client that waits for it until it is reachable again.
 type homes struct {
 	e       *Engine
 	current atomic.Pointer[homesRef] // nil without a cluster
@@ -151,7 +152,7 @@ type homes struct {
 	trails  trails
 	copies  willCopies
 
-	mu        sync.Mutex       // no other lock is taken while it is held
+	mu        sync.Mutex
 	downSince map[string]int64 // by node: when the first client began to wait for it in its current outage
 }
 

@@ -19,7 +19,7 @@ import (
 // lateWindow is how long a superseded session keeps its subscriptions after the last late message.
 const lateWindow = 5 * time.Second
 
-// losses reports lost sessions and their messages.
+// losses reports lost sessions and their messages. mu is a leaf lock that guards only the superseded sessions.
 type losses struct {
 	e *Engine
 
@@ -33,7 +33,7 @@ type losses struct {
 	messageLog         loglimit.Limiter
 	clearAt            int64 // when the alarm is cleared, or 0; used by Advance only
 
-	mu sync.Mutex // a leaf
+	mu sync.Mutex
 	// superseded holds dead sessions that still have their subscriptions, with the wall time of their end. Messages that
 	// other nodes queued during the outage may arrive only after the session was discarded, and have to be counted too.
 	superseded map[*Session]time.Time

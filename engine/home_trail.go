@@ -31,14 +31,15 @@ const (
 
 var errTrail = fmt.Errorf("%w: the will or the messages of its previous connection have not reached the other nodes", errMove)
 
-// trails holds the trails by client ID.
+// trails holds the trails by client ID. mu is a leaf lock that guards the index and the cursor. A trail in the index is immutable,
+// and a change replaces it, so a caller can examine one without the lock.
 type trails struct {
 	e *Engine
 	n atomic.Int64 // the length of of
 	// endedAt is a position after the links' records of the trails that have ended. A crash before its commit repeats their messages.
 	endedAt atomic.Uint64
 
-	mu     sync.Mutex // a leaf lock
+	mu     sync.Mutex
 	of     trailIndex
 	cursor string // where the next sweep begins
 }

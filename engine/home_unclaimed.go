@@ -30,7 +30,8 @@ var reconnectToClaim = ending{
 	detail: "the client was accepted without a quorum, and has to connect again now that the quorum has returned",
 }
 
-// unclaimed holds the connections that were accepted without a claim.
+// unclaimed holds the connections that were accepted without a claim. It has only the last one of each client ID, which may have
+// ended. mu is a leaf lock that guards the map.
 type unclaimed struct {
 	e          *Engine
 	n          atomic.Int32 // the length of of
@@ -39,7 +40,7 @@ type unclaimed struct {
 
 	remainingLog loglimit.Limiter
 
-	mu sync.Mutex                // a leaf lock
+	mu sync.Mutex
 	of map[string]*unclaimedConn // by client ID
 }
 

@@ -160,7 +160,8 @@ func (g granted) as(f func(ClientName, *Message), c ClientName, m *Message) {
 	f(c, &own)
 }
 
-// hookTable holds the current hookSet and the registrations from which it is built.
+// hookTable holds the current hookSet and the registrations from which it is built. mu is a leaf lock that guards the registrations
+// and the deriver. Each change publishes a new, immutable set, so calling a hook takes no lock.
 type hookTable struct {
 	atomic.Pointer[hookSet]
 	mu   sync.Mutex

@@ -364,12 +364,14 @@ type Predecessor struct {
 // HandoverCounts counts the handovers since the engine was created.
 type HandoverCounts struct{ Sessions, Messages, Failed int64 }
 
+// handovers holds the state of a migration from a [Predecessor]. A client ID has at most one handover in progress. mu is a leaf lock
+// that guards the set of those IDs.
 type handovers struct {
 	from                       atomic.Pointer[Predecessor]
 	sessions, messages, failed atomic.Int64
 
 	mu      sync.Mutex
-	running map[string]bool // client IDs whose handover is in progress; guarded by mu
+	running map[string]bool // client IDs whose handover is in progress
 }
 
 func (h *handovers) isRunning(id string) bool {

@@ -37,7 +37,9 @@ func isQueueAlarm(id string) bool {
 
 // Alarms is the table of alarms. Every change is published under $SYS/brokers/{node}/alarms/.
 type Alarms struct {
-	e       *Engine
+	e *Engine
+	// mu is a leaf lock that guards the table, which has at most one alarm for each ID. A change is published after mu is released,
+	// so its caller must hold no lock that a publication takes.
 	mu      sync.Mutex
 	raised  map[string]Alarm
 	history []Alarm // cleared alarms, oldest first

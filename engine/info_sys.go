@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// sysTopics is the state of the periodic $SYS topics.
+// sysTopics is the state of the periodic $SYS topics. mu guards the schedule and the last values. It is held during a publication,
+// so a caller must hold no lock that a publication takes.
 type sysTopics struct {
 	subscriptions atomic.Int64 // to filters under $SYS
 
-	mu                sync.Mutex // held during a publication
-	due, heartbeatDue int64      // 0 before the first publication
+	mu                sync.Mutex
+	due, heartbeatDue int64 // 0 before the first publication
 	mosquitto         mosquittoSys
 }
 

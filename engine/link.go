@@ -33,6 +33,10 @@ const (
 )
 
 // links holds the engine's state for all links.
+//
+// mu guards the list of connections, the copy of retained messages in progress, and what the peers have reported. The list is
+// replaced and never changed, so a caller can use it without the lock. A caller may hold sessions.mu. sending keeps the requests on
+// each link in order, and is taken before mu.
 type links struct {
 	e           *Engine
 	zone        *zoneRef
@@ -425,7 +429,7 @@ func (l *links) isPeerUp(peer string) bool {
 	return s != nil && s.conn.Load() != nil
 }
 
-// This part sends and receives the control messages of a link, which carry session moves, delayed messages and wills.
+// The code below sends and receives the control messages of a link, which carry session moves, delayed messages and wills.
 // Package linkproto defines their format.
 
 // transferOf returns the metadata with which the delivery p is forwarded to the new home.

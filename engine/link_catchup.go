@@ -17,7 +17,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 )
 
-// This part makes publishers, subscribers and wills wait while package catchup says that the node lacks routes or retained messages.
+// This file connects package catchup to the engine. Publishers, subscribers and wills wait while that package says that the node
+// lacks routes or retained messages.
 
 // ErrCatchingUp is wrapped by the error of [Engine.CheckCaughtUp], and ErrCatchUpStalled too if the engine makes no progress.
 var (
@@ -25,14 +26,15 @@ var (
 	ErrCatchUpStalled = fmt.Errorf("%w, but makes no progress", ErrCatchingUp)
 )
 
-// catchUp is the engine's catch-up, and those who wait for it.
+// catchUp is the engine's catch-up, and those who wait for it. mu is a leaf lock that guards the waiters and the wills. Both check
+// their condition again when they are released.
 type catchUp struct {
 	catchup.Tracker
 	e      *Engine
 	wokeAt int64          // used by Advance only
 	peers  []catchup.Peer // scratch space of tick
 
-	mu     sync.Mutex    // a leaf lock
+	mu     sync.Mutex
 	ticked chan struct{} // closed by the next tick; nil if nobody waits for that
 	wills  []*will       // wills that are due and wait for the routes
 }
@@ -291,7 +293,8 @@ func (k peerConn) Activity(now int64) (responses int64, inBurst bool) {
 	return k.c.link.catchUp.Responses(), k.c.link.catchUp.IsInBurst(now)
 }
 
-// This part relays the routes of a node that is down to a node that catches up. Package catchup decides whom to ask.
+// A node that catches up gets the routes of a node that is down from a third node, which relays them. Package catchup decides whom
+// to ask.
 
 // The kinds of sync packets that relay routes. Their fields are separated by NUL, which no topic filter contains.
 const (

@@ -19,7 +19,7 @@ import (
 // therefore announces its audiences, which are the sizes of its filters with many subscribers.
 //
 // Invariant: publishers to such filters wait while the peers owe more than maxOwed. Other publishers never wait for that.
-// link_pace.go limits that wait.
+// The second invariant in this file limits that wait.
 
 const (
 	// minAudience is the number of subscribers from which a filter is announced. It is a power of two.
@@ -33,7 +33,8 @@ const (
 // audiences has the number of subscribers by filter, rounded down to a power of two.
 type audiences map[string]int
 
-// peerPace slows down the publishers of messages that are expensive for other nodes.
+// peerPace slows down the publishers of messages that are expensive for other nodes. mu is a leaf lock that guards the audiences,
+// including linkConn.audiences. Publishers need no lock for remote, the merged copy, which lacks a change only while isStale is set.
 type peerPace struct {
 	hasLocal   atomic.Bool               // local is not empty
 	remote     atomic.Pointer[audiences] // the largest of any connected peer; nil if there are none
@@ -44,7 +45,7 @@ type peerPace struct {
 
 	awaitedRound atomic.Uint64 // pagerIsBehind applies until this round of the pager has ended
 
-	mu        sync.Mutex // a leaf; it also guards linkConn.audiences
+	mu        sync.Mutex
 	local     audiences
 	version   uint64        // counts the changes of local
 	isStale   bool          // remote lacks a change

@@ -18,7 +18,8 @@ import (
 // A node cannot reject a message from a peer, because its publisher has been acknowledged. It therefore tells its peers which of its
 // routes refuse messages, and they reject the publishers. What was already sent is accepted.
 
-// refusals is the state of those announcements.
+// refusals tracks the sessions of this node that refuse messages, and announces their routes to the peers. A session stays watched
+// until it accepts messages again. mu is a leaf lock that guards that set, so it is released while a session is asked.
 type refusals struct {
 	announcing task
 	dueAt      atomic.Int64 // when the watched sessions are asked again; 0 if there is nothing to announce or withdraw
@@ -26,13 +27,15 @@ type refusals struct {
 	peers      atomic.Int32 // the number of link sessions whose peer has refusing routes
 	peerRoom   atomic.Int64 // the least room that a connected peer has announced, or 0
 
-	mu      sync.Mutex       // a leaf
+	mu      sync.Mutex
 	watched map[*Session]int // the sessions that may refuse, each with the size of its last message
 }
 
 // peerRefusals has the refusing routes of a peer. They remain while it is down, so that no backlog builds up for them.
+//
+// mu guards the routes, and keeps refusals.peers in step with them. It is not held while the router is searched.
 type peerRefusals struct {
-	mu     sync.RWMutex // a leaf
+	mu     sync.RWMutex
 	routes map[string]refusal
 	// filters has the unshared routes that refuse. This node's router lacks those that are parts of a wide filter.
 	filters filterSet
@@ -316,7 +319,7 @@ func (l *links) mayRefuse() bool {
 	return l.full.Load() > 0 || l.refusals.peers.Load() > 0 || l.someDown.Load()
 }
 
-// refusalOfLink is Session.refusal for the link session s, which also answers for its peer. The arguments are as for refusalOfPeer.
+// refusalOfLink is Session.refusal for the link session s, which also answers for its peer. The arguments are as for peerRefusals.answer.
 func (s *Session) refusalOfLink(b *Batch, topic, group string, size int) (refusal, limit) {
 	if s.link.full.Load() {
 		return refusing, limitLink

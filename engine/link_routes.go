@@ -334,7 +334,7 @@ func (c *Conn) handleNotice(b *Batch, body []byte) Next {
 	return ReadOn
 }
 
-// This part holds SUBACKs back until package routesync has confirmed their routes, and refuses subscriptions while it cannot.
+// A SUBACK waits until package routesync has confirmed its routes. While that is not possible, subscriptions are refused.
 
 // required returns the mark of the route of u, or nil if u has no route. u.node.mu guards the value.
 func (u *sub) required() *routesync.Mark {

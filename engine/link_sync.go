@@ -53,7 +53,7 @@ func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
 	return ReadOn
 }
 
-// This part handles the packets with which package routesync repairs a copy of a node's routes.
+// The code below handles the packets with which package routesync repairs a copy of a node's routes.
 
 // The kinds of sync packets that compare routes.
 const (

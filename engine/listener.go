@@ -89,6 +89,7 @@ type Listener struct {
 	removed  atomic.Bool
 	eviction atomic.Pointer[ending] // set by Close
 
+	// mu is a leaf lock that guards the counts by reason and the token bucket.
 	mu       sync.Mutex
 	shutdown map[string]int64
 	rate     tokenbucket.Bucket // enforces MaxConnRate
@@ -138,7 +139,8 @@ func (t *listenerTable) add(l *Listener, o ListenerOptions) error {
 
 type listenerKey struct{ protocol, name string }
 
-// listenerTable holds the engine's listeners.
+// listenerTable holds the engine's listeners. A protocol has at most one listener of each name. mu guards the map, and is taken
+// before the lock of the zones.
 type listenerTable struct {
 	mu sync.Mutex
 	m  map[listenerKey]*Listener

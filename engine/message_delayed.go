@@ -24,6 +24,10 @@ type DelayedOptions struct {
 }
 
 // delayed holds the messages that are scheduled for later publication. They are persisted like retained messages.
+//
+// mu guards the heaps and the message that is being published. A message is staged and scheduled under one hold of mu, and stays in
+// publishing until its removal is staged, so a rewrite of the journal misses none. Only the mutex of the store and leaf locks are
+// taken under mu. turn is taken before every lock that a publication takes.
 type delayed struct {
 	e *Engine
 

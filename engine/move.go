@@ -19,10 +19,14 @@ import (
 // A persistent session moves to the node that its client connects to, without losing, repeating or reordering messages.
 // design/MOVE.md describes the protocol, its terms and the recovery from crashes; read it before you change these files.
 //
-// This part has the state of both ends and the cut. move_fetch.go and move_arrive.go implement the new home,
-// move_leave.go the old home, and move.go the recovery after a restart.
+// This file has the state of both ends, with the cut and the recovery after a restart. move_fetch.go and move_arrive.go implement
+// the new home, and move_leave.go the old home.
 
 // moves holds the engine's state for session moves.
+//
+// mu is a leaf lock that guards the indexes of arrivals and stubs, and the queues of connecting clients. Each stub is in both stubs
+// and stubsOf. The state of one move belongs to its session. The publish locks are taken before the locks of share groups and
+// sessions, and a step that holds all of them falls between two publications.
 type moves struct {
 	e           *Engine
 	on          atomic.Bool   // QoS 1 and 2 messages are routed under a publish lock
@@ -38,7 +42,7 @@ type moves struct {
 	shared      sharedMessages
 	ownBudget   moveBudget // see budget
 
-	mu            sync.Mutex             // no other lock is taken while it is held
+	mu            sync.Mutex
 	arriving      map[string]*Session    // sessions with an arrival, by move token
 	stubs         map[string]*Session    // forwarding stubs, by move token
 	stubsOf       map[string][]*Session  // forwarding stubs, by client ID
@@ -633,7 +637,7 @@ func (m *moves) count() (arrivals, stubs int) {
 	return len(m.arriving), len(m.stubs)
 }
 
-// This part converts move state to and from its stored form, and resumes moves after a restart. See design/MOVE.md.
+// The code below converts the state of a move to and from its stored form, and resumes moves after a restart.
 
 // records returns the stored form of m.
 func (m *moving) records() (a *StoredArrival, d *StoredDeparture) {

@@ -13,7 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
-// This part implements how the new home receives messages during a move. design/MOVE.md describes the whole protocol.
+// This file implements how the new home receives messages during a move. design/MOVE.md describes the whole protocol.
 //
 // Until the move is complete, a message from node X can take two paths. The forwarded path leads through the stub on the
 // old home, which wraps the message in a transfer. The direct path leads straight here. X switches from the first to the

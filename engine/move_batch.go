@@ -295,7 +295,7 @@ func inParallel(n, width int, f func(i int)) {
 	wg.Wait()
 }
 
-// This part forms batches of connecting clients. When a node is lost, more of them can arrive than the old home is able to serve.
+// The code below forms batches of connecting clients. When a node is lost, more of them can arrive than the old home is able to serve.
 //
 // Invariant: a backlog of clients neither shortens the time that a batch has, nor raises the rate of requests to a busy old home.
 

@@ -46,8 +46,11 @@ var (
 )
 
 // moveBudget counts the memory of the transfers on a node. A guest uses its host's.
+//
+// mu guards the accounts and the reservations. Bytes stay charged until their link has delivered them or has ended. A caller may
+// hold Session.mu. awaitRound starts a task of the pager under mu.
 type moveBudget struct {
-	mu        sync.Mutex                    // a leaf; guards the fields below
+	mu        sync.Mutex
 	links     map[*Session]*transferAccount // by link session
 	requested map[*Session]*requestedMove
 	peak      int64

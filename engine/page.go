@@ -15,8 +15,9 @@ import (
 // Above a memory budget, runs of queued deliveries move into page files, and they return before their consumer reaches
 // them. design/PAGING.md explains the design; read it before you change these files.
 //
-// This part has the record of a page. Package queue places pages in a queue, and package pagefile encodes their content.
-// pager.go owns the background work, which page_out.go, page_read.go, page_in.go, page_tidy.go and page_loan.go carry out.
+// This file has the record of a page, and the pins that keep it readable. Package queue places pages in a queue, and package
+// pagefile encodes their content. pager.go owns the background work, which page_out.go, page_read.go, page_in.go, page_tidy.go and
+// page_loan.go carry out.
 
 // sizePage is the approximate size of a page's record in bytes.
 const sizePage = 72
@@ -198,7 +199,7 @@ type PageHomes interface {
 	CallPages(ctx context.Context, node string, request []byte) (response []byte, err error)
 }
 
-// This part keeps copied pages readable after they have left their queues.
+// A copied page has to stay readable after it has left its queue.
 
 // pin keeps all pages readable until unpin is called, also those that leave their queues. No space is freed meanwhile, so it
 // is only for short reads.

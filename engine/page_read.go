@@ -20,7 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 )
 
-// This part reads the entries of pages.
+// This file reads the entries of pages, for the sessions that load them and for the search for damage.
 
 // An arena hands out slices of one buffer, which it uses again after a reset. With many queues, a page has only a message or
 // two, and allocating for each page would cost more than reading or writing it.
@@ -245,7 +245,7 @@ func readSize(x, previous *queue.PageCopy) int64 {
 	return bodies + int64(x.Skip+x.Count)*entryMemory // a decoded entry can be far larger than its message
 }
 
-// This part lets the sessions that load the same message from their pages share it, as they did before it was paged out.
+// The sessions that load the same message from their pages share it, as they did before it was paged out.
 
 // loadedMessages are the messages that have been loaded, and that other pages probably have too. Devices often return one at a
 // time, so a message stays for a while after its last delivery.
@@ -351,7 +351,7 @@ func (l *pageLoad) endSharing() {
 	}
 }
 
-// This part finds damaged pages before a reader does. Nobody may read the pages of a stream or of an offline client for weeks.
+// The pages of a stream or of an offline client may stay unread for weeks, so the code below looks for damage before a reader meets it.
 
 // pageVerifier is a PageStore that can check its files.
 type pageVerifier interface {

@@ -69,6 +69,10 @@ func (k Backlog) Turnover() (n int64) {
 }
 
 // pager is the engine's state around pages. Its goroutines run only while they have work.
+//
+// mu guards the sources of pages, the loans and the lists of sessions. The pages themselves belong to the queues of their sessions.
+// A file is deleted only when it has no pages and nothing pins it. A caller may hold Session.mu and sharedMessages.mu, and the
+// store's mutex is taken under mu.
 type pager struct {
 	e     *Engine
 	store PageStore // nil if the store has no pages
@@ -97,7 +101,7 @@ type pager struct {
 	lendingDue                  int64 // the end of a long pause of lending; only that task uses it
 	failureLog, lossLog         loglimit.Limiter
 
-	mu       sync.Mutex            // taken after Session.mu, and before the store's mutex; guards the fields below
+	mu       sync.Mutex
 	sessions map[*Session]struct{} // those that may have a queue in memory, and all that have pages
 	files    map[uint64]*pagefile.Source
 	borrowed map[pagefile.LoanRef]*pagefile.Source

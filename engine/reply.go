@@ -59,14 +59,18 @@ type replyFilter struct {
 }
 
 // replies holds the callers that wait for replies, and their subscriptions.
+//
+// subMu guards the subscriptions and each replyFilter. A filter is in idle exactly while it has no users. subMu is taken before
+// Session.subMu. mu is a leaf lock that guards the callers, so a delivery can take it. A caller is removed when it gets its reply,
+// so it gets at most one.
 type replies struct {
-	subMu   sync.Mutex // guards the fields up to mu, and those of each replyFilter; taken before Session.subMu
-	s       *Session   // nil until the first use
+	subMu   sync.Mutex
+	s       *Session // nil until the first use
 	timer   timer
 	filters map[string]*replyFilter
 	idle    list.List // of *replyFilter, the longest unused first
 
-	mu      sync.Mutex                 // a leaf
+	mu      sync.Mutex
 	pending map[string][]*PendingReply // by topic, oldest first
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 )
 
-// This part connects package retainsync, which compares the retained messages of two nodes, to the retainer and to a link.
+// This file connects package retainsync, which compares the retained messages of two nodes, to the retainer and to a link.
 
 // retainedNode implements [retainsync.Node] for the link c during the round b.
 type retainedNode struct {

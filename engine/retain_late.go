@@ -49,7 +49,8 @@ func (x *lateChange) origin() uint64 { return changedBy(x.stamp) }
 // changedBy returns the node that has made a change, in the form of hlc.NodeOf.
 func changedBy(s Stamp) uint64 { return s.Node &^ hlc.ProcessBits }
 
-// lateRetained holds the changes that wait for a marker.
+// lateRetained holds the changes that wait for a marker. A topic has at most one, and size is the sum of their sizes. mu is a leaf
+// lock that guards them and the rounds of the markers. It is released while a change is delivered.
 type lateRetained struct {
 	timer   timer
 	any     atomic.Bool // merging or byTopic has a change
@@ -57,7 +58,7 @@ type lateRetained struct {
 
 	repairs heldRepairs
 
-	mu      sync.Mutex  // a leaf; guards the fields below
+	mu      sync.Mutex
 	merging *lateChange // it is noted before it is in the retained table, where a feed could find it
 	byTopic map[string]*lateChange
 	size    int

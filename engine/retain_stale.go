@@ -42,12 +42,13 @@ type correction struct {
 	round uint64 // of the request for a marker, or 0
 }
 
-// staleSessions checks the sessions that have stale topics.
+// staleSessions checks the sessions that have stale topics. mu is a leaf lock that guards the list, which has each session at most
+// once. The first entry sets the timer.
 type staleSessions struct {
 	timer  timer
 	topics atomic.Int64 // of all sessions
 
-	mu     sync.Mutex // a leaf; guards listed
+	mu     sync.Mutex
 	listed []*Session
 }
 
@@ -154,12 +155,14 @@ func (x *staleSessions) takeIfDue(b *Batch, stale *staleTopics, name string, cur
 // value first and the older ones afterward. A repair therefore waits for a marker from the node of its publisher, while the link to
 // that node is up.
 
-// maxHeldRepairBytes limits the repairs that wait. Further ones are applied at once, and retain_stale.go corrects the outcome.
+// maxHeldRepairBytes limits the repairs that wait. Further ones are applied at once, and a correction follows if an older value
+// arrives after one.
 const maxHeldRepairBytes = 4 << 20
 
-// heldRepairs are the repairs that wait for a marker.
+// heldRepairs are the repairs that wait for a marker. A topic has at most one, and bytes is the sum of their sizes. mu guards both,
+// is taken before lateRetained.mu, and is released while a repair is applied.
 type heldRepairs struct {
-	mu      sync.Mutex // guards the fields below; taken before lateRetained.mu
+	mu      sync.Mutex
 	byTopic map[string]heldRepair
 	bytes   int
 }

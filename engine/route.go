@@ -117,6 +117,10 @@ func (m *member) delivery() delivery {
 
 // filterNode is the trie's value for a filter, and holds all its subscribers. Most filters have one subscriber. In that
 // case matching reads only the fields from filter to alone, which fit in two cache lines.
+//
+// mu guards the subscribers, the share groups and their members. A node is in the trie while it has any of those. Whoever adds or
+// removes one holds router.mu too, whereas matching takes only mu. A caller may also hold shareGroup.mu and Session.subMu, but not
+// Session.mu.
 type filterNode struct {
 	filter string // without $local/
 
@@ -169,11 +173,14 @@ func (n *filterNode) Key() string { return n.filter }
 func (n *filterNode) foreign() bool { return n.local+n.global == 0 }
 
 // router finds the subscriptions that match a topic.
+//
+// mu serializes the changes, and matching does not take it. A caller may hold Session.subMu and links.sending, but not filterNode.mu
+// or Session.mu. rowsMu guards only the route table, so listing the routes does not take mu.
 type router struct {
 	trie routeTrie
 	// generation is incremented after every change of a subscription, which invalidates cached match results.
 	generation atomic.Uint64
-	mu         sync.Mutex               // serializes changes
+	mu         sync.Mutex
 	foreign    int                      // filters with only remote subscribers; guarded by mu
 	groups     map[*shareGroup]struct{} // all share groups; guarded by mu
 

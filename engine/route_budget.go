@@ -192,8 +192,11 @@ func (b *Batch) runPostponed() {
 
 // A lane publishes the broadcasts of one event loop, in rounds of its own. Its goroutine exists only while it has work. A connection has
 // at most one job in it.
+//
+// mu guards the jobs and running, which is set whenever there are jobs. It is not held while a job runs, and only the lock of the
+// workers is taken under it.
 type lane struct {
-	mu      sync.Mutex // only the lock of the workers is taken while it is held
+	mu      sync.Mutex
 	jobs    fifo[func(*Batch)]
 	running bool
 }

@@ -50,7 +50,9 @@ type Session struct {
 	sameUser    userRing      // guarded by sessions.mu
 	lastLogin   *login        // nil until a connection to this process has ended; guarded by sessions.mu
 
-	// mu guards the fields from here to subMu. session_handles.go says who may use them.
+	// mu guards the fields from here to subMu. session_handles.go says who may use them. Each change is staged while mu is held, so
+	// the store has the changes in their order, and a dead session accepts nothing. A caller may hold shareGroup.mu, subMu and
+	// sessions.mu, but not Conn.mu.
 	mu              sync.Mutex
 	dead            bool       // the session has ended and accepts nothing
 	superseded      bool       // its client has a newer session on another node, so its messages are lost

@@ -96,7 +96,7 @@ func (r *sessionTable) appendRing(to []*Session, key uint64) (_ []*Session, ok b
 	return to, false
 }
 
-// This part finds the connections and sessions of stored accounts. A name is a username or a client ID, as its Account says.
+// The code below finds the connections and sessions of stored accounts. A name is a username or a client ID, as its Account says.
 
 // RecheckAccounts is RecheckLogins for the clients that have one of the names. Unless many clients share a name, its cost does not
 // depend on the number of clients.

@@ -9,10 +9,12 @@ import (
 
 // heldWills holds the wills of restored sessions until it is known whether another node has published them. See
 // Options.HoldWills.
+//
+// A held will is not in its session, but stays in the stored record. mu is a leaf lock that guards the map, and n is its length.
 type heldWills struct {
 	private bool // the registry has never known the wills, so it is not asked about them; constant
 	n       atomic.Int64
-	mu      sync.Mutex // a leaf lock
+	mu      sync.Mutex
 	m       map[*Session]heldWill
 }
 

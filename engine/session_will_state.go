@@ -70,10 +70,11 @@ func (b *Batch) endWill(w *will) {
 // maxWaitingWills limits the line of one client ID. Further wills that have to wait are dropped, and counted.
 const maxWaitingWills = 64
 
-// waitingWills holds the line of each client ID.
+// waitingWills holds the line of each client ID. Only the first due will of a line may be published, and no line is empty. mu is a
+// leaf lock that guards the lines.
 type waitingWills struct {
 	clients atomic.Int32 // the lines that have a due will
-	mu      sync.Mutex   // a leaf lock
+	mu      sync.Mutex
 	of      map[string]*willLine
 }
 

@@ -19,6 +19,9 @@ import (
 
 // shareGroup is a shared subscription: each message goes to one of its members. Its fields are guarded by node.mu,
 // unless noted.
+//
+// mu guards the backlog, and is held for each delivery and each pass, which keeps the invariants in share_balance.go and
+// share_order.go. It is taken before node.mu and the locks of the members' sessions. A caller may hold a publish lock.
 type shareGroup struct {
 	identity    queue.Group // see handle
 	node        *filterNode
@@ -41,7 +44,7 @@ type shareGroup struct {
 	strategy atomic.Pointer[SharedStrategy]
 	changes  atomic.Uint32 // incremented when the members, their availability or the strategy change
 
-	mu sync.Mutex // orders the group's deliveries, and guards the fields below; see share_balance.go
+	mu sync.Mutex
 	groupBacklog
 }
 
@@ -67,12 +70,13 @@ func groupOf(sl *slot) *shareGroup {
 	return sl.Group.Owner.(*shareGroup)
 }
 
-// shares is the engine's state for all share groups.
+// shares is the engine's state for all share groups. mu is a leaf lock that guards the groups that the next tick visits. Each is
+// listed at most once.
 type shares struct {
 	strategies atomic.Pointer[map[string]SharedStrategy] // by group name
 	sorts      atomic.Uint32                             // the number of the latest sort of any group
 
-	mu      sync.Mutex // a leaf lock
+	mu      sync.Mutex
 	watched []*shareGroup
 }
 
@@ -538,7 +542,7 @@ func remoteGroup(share string) *shareGroup {
 // controlGroup returns a pseudo share group that marks a delivery as the control message with that name.
 func controlGroup(name string) *shareGroup { return newShareGroup(&shareGroup{control: name}) }
 
-// This part says which members of a share group can take a message, and which can keep it on disk.
+// The code below says which members of a share group can take a message, and which can keep it on disk.
 
 // isPersistent reports whether a backlog survives a crash while the member u holds it. A node stands for its members. node.mu is held.
 func (u *sub) isPersistent() bool {

@@ -14,10 +14,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/spaceplan"
 )
 
-// The files space*.go apply one rule to a shortage of disk or memory: the largest space holder is limited first. design/SPACE.md describes it. This
-// file has the state, and decides when the holders are measured.
+// The files space*.go apply one rule to a shortage of disk or memory: the largest space holder is limited first. design/SPACE.md
+// describes it. This file decides when the holders are measured, and makes that pass.
 
-// space is the engine's state around that rule.
+// space decides when the holders of disk and memory are measured, and has the limits of the last pass. Those are immutable, so a
+// message checks them without a lock.
+//
+// mu guards the planner, and is held for a whole pass, which locks the sessions one by one. A caller must hold no lock that a
+// publication takes.
 type space struct {
 	e      *Engine
 	limits atomic.Pointer[spaceplan.Limits] // nil while there is plenty of room
@@ -45,7 +49,7 @@ type space struct {
 	adoptions adoptions
 	reclaimer reclaimer
 
-	mu         sync.Mutex // held during a pass, before all other locks; guards the fields below
+	mu         sync.Mutex
 	planner    spaceplan.Planner
 	freshUntil int64 // until then, Usage does not measure again
 }
@@ -270,7 +274,7 @@ func (e *Engine) cannotStore(ofLink bool) bool {
 // storeFails reports whether the store cannot even take the small records that keep links working and let sessions leave.
 func (e *Engine) storeFails() bool { return !e.overdraw(0) }
 
-// This part has the pass that measures all holders, and applies the limits that package spaceplan derives from the result.
+// A pass measures all holders, and applies the limits that package spaceplan derives from the result.
 
 type footprint = spaceplan.Footprint
 

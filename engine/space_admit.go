@@ -13,7 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// This part applies the limits of the last pass to what clients ask for. A node that has room leaves each function at its first check.
+// This file applies the limits of the last pass to what clients ask for. A node that has room leaves each function at its first check.
 
 // limitsOf returns the limits of a group. One that has appeared since the last pass gets those of the clients without a group.
 func (sp *space) limitsOf(group string) *spaceplan.GroupLimits {
@@ -213,7 +213,7 @@ func (e *Engine) groupOfClient(clientID string) (group string) {
 	return group
 }
 
-// This part connects a tenant's max_storage to package spaceplan, and checks it between two passes.
+// The code below connects a tenant's max_storage to package spaceplan, and checks it between two passes.
 
 // addQuotas gives the groups of c their storage quotas.
 func (sp *space) addQuotas(c *spaceplan.Census) {
@@ -263,7 +263,7 @@ func (sp *space) noteVolatile(t *tenant, size int, now int64) {
 }
 
 // A ledger records who has put how much into a pool that belongs to no session: retained messages, delayed messages or replays.
-// Its lock is a leaf.
+// mu is a leaf lock that guards the amounts. The accounts and the groups each add up to total, and none of them is zero.
 type ledger struct {
 	refusedAt, reportedAt atomic.Int64 // see notePoolLimit
 

@@ -14,11 +14,12 @@ const smallSession = 64 << 10
 // adoptionPause is how long a session that did not fit is not tried again. Each attempt holds its will and its stream's limits back.
 const adoptionPause = int64(10 * time.Second)
 
-// adoptions has the sessions that did not fit recently.
+// adoptions has the sessions that did not fit recently. mu is a leaf lock that guards them. reserving keeps two adoptions from
+// counting on the same room, and is taken before the locks of the sessions.
 type adoptions struct {
 	reserving sync.Mutex // held from the check of a session until its arrival is listed
 
-	mu      sync.Mutex // a leaf; guards the fields below
+	mu      sync.Mutex
 	missing map[string]int64
 	until   int64
 }

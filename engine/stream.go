@@ -24,7 +24,7 @@ import (
 // A stream is a hidden persistent session that never consumes its queue. design/STREAMS.md explains the design; read it before you
 // change these files.
 //
-// This part has the API. stream_call.go finds a stream's home, where stream_home.go keeps it, and stream_read.go
+// This file has the API and a stream's ID. stream_call.go finds a stream's home, where stream_home.go keeps it, and stream_read.go
 // reads it. stream_cluster.go chooses that home, and stream_gap.go marks where messages may be missing.
 // stream_replay.go, stream_reader.go and stream_tail.go deliver it to subscribers.
 
@@ -116,6 +116,9 @@ type Streams struct{ t *streamTable }
 func (e *Engine) Streams() Streams { return Streams{&e.streams} }
 
 // streamTable is the engine's state around streams. Without streams it has no goroutine and no timer.
+//
+// mu guards the maps and total, which is the sum of readers. A stream has at most one tail. A caller may hold Session.subMu and
+// tail.mu, and only ledger.mu is taken under mu.
 type streamTable struct {
 	e           *Engine
 	definitions atomic.Pointer[[]StreamDefinition] // nil until Define is called
@@ -128,7 +131,7 @@ type streamTable struct {
 	failureLog  loglimit.Limiter
 	gapLog      loglimit.Limiter
 
-	mu       sync.Mutex // a leaf lock; guards the fields below
+	mu       sync.Mutex
 	locators map[string]*locator
 	tails    map[string]*tail
 	readers  map[readerKey]int64 // replay subscriptions
@@ -404,7 +407,7 @@ func checkBookmark(key, value string) error {
 	return nil
 }
 
-// This part has the ID of a stream, which tells a reader whether its offset still applies.
+// The ID of a stream tells a reader whether its offset still applies.
 //
 // An ID is a random origin, followed by one branch for each restore: ORIGIN.RANDOM-START.RANDOM-START. START is the first offset after
 // that restore. Two streams with the same origin have the same messages up to the first branch that they do not share.

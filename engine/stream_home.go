@@ -19,7 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// This part has the session of a stream: its creation, its filters, its bookmarks and its moves.
+// This file has the session of a stream: its creation, its filters, its bookmarks, its moves and its limits.
 
 // streamPrefix starts the client ID of every stream. It starts with LinkPrefix, which clients may not use.
 const streamPrefix = LinkPrefix + "stream/"
@@ -442,7 +442,7 @@ func (st *stream) stageBookmark(s *Session, key, old string, work func(*Derivati
 	return err
 }
 
-// This part removes the oldest messages of a stream.
+// The code below removes the oldest messages of a stream.
 
 // streamLimit says which of the oldest messages to remove.
 type streamLimit struct {

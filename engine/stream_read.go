@@ -16,7 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// This part reads a stream on its home node. It commits new messages and waits for them; package streamscan finds them.
+// This file reads a stream on its home node. It commits new messages and waits for them; package streamscan finds them.
 
 const (
 	defaultReadBytes, maxReadBytes = 256 << 10, 4 << 20
@@ -182,7 +182,7 @@ func (s *Session) streamPeriod(last uint64) (oldest, newest time.Time) {
 	return time.Unix(0, earliest), time.Unix(0, latest)
 }
 
-// This part connects package streamscan to the session of a stream and to the pager.
+// The code below connects package streamscan to the session of a stream and to the pager.
 
 // scanSource implements [streamscan.Source] for one read of the stream s.
 type scanSource struct {

@@ -127,9 +127,10 @@ func (t *tenant) created() time.Time {
 // isClosed reports whether the clients of t are refused.
 func (t *tenant) isClosed() bool { return t.removed.Load() || t.definition.Load().Deleting }
 
-// tenantTable holds the tenants by name.
+// tenantTable holds the tenants by name. Readers take no lock, because each change replaces the map. A name keeps its *tenant for as
+// long as it is defined. mu serializes the changes, which clear alarms, so a caller must hold no lock that a publication takes.
 type tenantTable struct {
-	mu     sync.Mutex                         // serializes SetTenants
+	mu     sync.Mutex
 	byName atomic.Pointer[map[string]*tenant] // immutable; nil while there are no tenants
 
 	limited, choosing, refusing atomic.Bool // some tenant has a quota, its own WhenFull, or WhenFullRefuse

@@ -26,6 +26,8 @@ export default async function ({ step, go, button, link, field, row, see, answer
 		await button('Move rules').click()
 		await answer('Move rules', { 'To group': 'buyer', Rules: command })
 		same([await rulesOf('seller'), await rulesOf('buyer')], [[['hp/2/state', 'subscribe']], [['hp/1/cmd', 'publish_no_retain']]], 'rules after the move')
+		await go('acl?tab=users')
+		await see('A member of a group also has the group’s rules')
 		await go('acl?tab=who&topic=hp/2/state')
 		await inspect('who has access')
 		await link('installer').click()

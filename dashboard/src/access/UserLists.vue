@@ -21,6 +21,7 @@ const q = parameter('q', '')
 const cursors = ref<string[]>([])
 watch(q, () => (cursors.value = []), { flush: 'sync' })
 const { data, error } = poll((signal) => unwrap(lacewing.GET('/acl/users', { params: { query: { q: q.value || undefined, cursor: cursors.value.at(-1), limit: size } }, signal })), 15, [q, () => cursors.value.at(-1)])
+const { data: memberships } = poll((signal) => unwrap(lacewing.GET('/acl/memberships', { params: { query: { limit: 1 } }, signal })), 15)
 
 const add = () =>
 	ask({
@@ -31,13 +32,14 @@ const add = () =>
 	})
 const columns: Column<Schemas['UserAccess']>[] = [
 	{ id: 'username', head: t.clients.username, name: (u) => u.username, link: (u) => to('device', u.username) },
-	{ id: 'rules', head: t.acl.rules, text: (u) => count(u.rules.length), numeric: true },
+	{ id: 'rules', head: t.lists.own_rules, text: (u) => count(u.rules.length), numeric: true },
 ]
 </script>
 
 <template>
 	<Notice v-if="error" tone="critical">{{ error }}</Notice>
 	<Notice v-if="data && !data.enabled" tone="warning">{{ t.lists.off }}</Notice>
+	<Notice v-if="memberships?.total">{{ t.lists.also_groups }}</Notice>
 	<Card flush>
 		<template #head><SearchBox v-model="q" :label="t.devices.search" /></template>
 		<template v-if="can('admin')" #actions><button type="button" @click="add"><Icon name="plus" />{{ t.lists.add }}</button></template>

@@ -11,8 +11,8 @@ export function parseRules(text: string, stored: Rule[] = []): Rule[] {
 	return text.split('\n').flatMap((line, i) => {
 		const unchanged = stored.find((rule) => lineOf(rule) === line)
 		if (unchanged) return [unchanged] // its topic may begin or end with a space
-		const [, permission, action, noRetain, topic] = /^\s*(allow|deny)\s+(publish|subscribe|all)\s+(no-retain\s+)?(\S.*?)\s*$/.exec(line) ?? []
-		if (topic && !/(^|\s)no-retain$/.test(topic)) return [{ permission, action: noRetain ? `${action}_no_retain` : action, topic } as Rule]
+		const [, permission, action, noRetain, topic] = /^\s*(allow|deny)\s+(publish|subscribe|all)\s+([Nn][Oo][-_]?(?:[Rr]etain|RETAIN)\s+)?(\S.*?)\s*$/.exec(line) ?? []
+		if (topic && !/(^|\s)no[-_]?retain$/i.test(topic)) return [{ permission, action: noRetain ? `${action}_no_retain` : action, topic } as Rule]
 		if (line.trim()) throw new ApiError(400, t.lists.invalid(i + 1))
 		return []
 	})

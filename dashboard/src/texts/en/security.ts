@@ -138,6 +138,8 @@ export default {
 	},
 	lists: {
 		tab: 'Rules of users',
+		own_rules: 'Own rules',
+		also_groups: 'A member of a group also has the group’s rules, even if it has no rules of its own. The page of a user shows its groups.',
 		of_user: 'Access rules of this username',
 		of_all: 'List for all clients',
 		syntax: 'One rule on each line: allow or deny, then publish, subscribe or all, then a topic filter. The first matching rule decides.',

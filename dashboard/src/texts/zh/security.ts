@@ -139,6 +139,8 @@ const zh: typeof en = {
 	},
 	lists: {
 		tab: '用户规则',
+		own_rules: '自己的规则',
+		also_groups: '组的成员即使没有自己的规则，也拥有该组的规则。用户页面会显示其所属的组。',
 		of_user: '此用户名的访问规则',
 		of_all: '所有客户端的规则',
 		syntax: '每行一条规则：先写 allow 或 deny，再写 publish、subscribe 或 all，最后写主题过滤器。第一条匹配的规则生效。',

@@ -145,6 +145,7 @@ func TestEditsOfReadOnlyFieldsAreNotIgnored(t *testing.T) {
 		{"PUT /tenants/acme", `{"max_storage": "3GB", "max_storage_bytes": 5}`, "'max_storage_bytes' was ignored"},
 		{"PUT /tenants/acme", `{"publish_limit": "2,500"}`, "2 per second, burst 500"},
 		{"PUT /acl/users", `{"items": [], "enabled": false}`, "'enabled' was ignored"},
+		{"GET /acl/memberships?user=x", "", "'user' was ignored; did you mean 'username'?"},
 		{"POST /device_users", `{"name": "pump", "password": "x", "algorithm": "bcrypt"}`, "'algorithm' was ignored"},
 	} {
 		if r := request(t, n, c.line, c.body); r.status/100 != 2 || !strings.Contains(r.header.Get("Warning"), c.want) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
@@ -101,6 +102,8 @@ func TestProvisionerManagesAndTestsGroups(t *testing.T) {
 		t.Error("a wide filter was granted")
 	}
 	b.wantResponse("GET", "lacewing/v1/events?client_id=app", "", "turn on acl_wide_filters")
+
+	b.wantResponse("POST", "lacewing/v1/explain", `{"topic": "hp/1/cmd", "publisher": "app", "retain": true}`, "publish without the retain flag", "no-retain hp/1/cmd")
 
 	testkit.Must(t, c.Subscribe("hp/1/cmd", 0))
 	got := b.callWith("shop", key.Secret, "POST", dryRun, `{"groups": [{"name": "g", "delete": true}]}`)
@@ -252,4 +255,33 @@ func TestWarningsAboutMembersAndMoves(t *testing.T) {
 	if got := open.callAs("admin", "PATCH", groupsPath, `{"items": [{"name": "g", "rules": [], "add_members": [{"username": "bob"}]}]}`); strings.Contains(got, "device user") {
 		t.Errorf("without auth_username: got %s", got)
 	}
+}
+
+func TestMemberStaysInItsTenant(t *testing.T) {
+	onOneAndTwoNodes(t, clustertest.Simulated, func(s site) {
+		s.load("auth_username")
+		s.ctl("stored 2 rules", "acl", "group", "set", "all", "allow all #", "allow all $tenant/bolt/#")
+		members := map[string]nodetest.Client{}
+		for _, name := range []string{"acme:ann", "bolt:bob"} {
+			tenant, username, _ := strings.Cut(name, ":")
+			s.ctl(name, "users", "add", name, "secret")
+			s.ctl("is a member", "acl", "group", "join", name, "all")
+			members[tenant] = s.dial(s.far, tenant, login("app", username, "secret"), "#")
+		}
+		ann, bob := members["acme"], members["bolt"]
+		s.ctl("acme:eve", "users", "add", "acme:eve", "secret")
+		if s.dial(s.far, "acme", login("other", "eve", "secret")).Subscribe("hp/state", 1) == nil {
+			s.t.Error("a user outside the group may subscribe, so the group is not what allows its members")
+		}
+		outside := s.dial(s.far, "internal", hello("outside"), "hp/#")
+
+		// These may be refused, or may stay in acme. The messages below show that they do not leave it.
+		_ = ann.Publish("$tenant/bolt/hp/state", 1, false, "from acme")
+		_ = ann.Subscribe("$tenant/bolt/#", 1)
+		clients := map[string]nodetest.Client{"ann": ann, "bob": bob, "outside": outside}
+		for _, name := range []string{"ann", "bob", "outside", "ann", "bob"} { // each one's next message is its own
+			clients[name].Say("hp/"+name, 1, name)
+			clients[name].Want("hp/"+name, 1, name)
+		}
+	}, "mqtt.acl_nomatch=deny")
 }

@@ -155,7 +155,15 @@ func (x *Explainer) explainPublishRules(w *messagePath, p *engine.Predictor, nam
 	say := func(outcome api.StepOutcome, format string, args ...any) *api.Step {
 		return w.step(x, api.StepStagePublishRules, outcome, c.ClientID, format, args...)
 	}
-	switch out := p.Publish(name, w.Message.QoS, w.Message.Retain); out.Verdict {
+	out := p.Publish(name, w.Message.QoS, w.Message.Retain)
+	if out.Verdict == engine.Deny && w.Message.Retain {
+		if plain := p.Publish(name, w.Message.QoS, false); plain.Verdict == engine.Allow {
+			s := say(api.StepOutcomeEnds, "the client may not publish to %s with the retain flag", name)
+			s.Rule, s.Advice = ruleOf(out.Steps), sprintfPtr("publish without the retain flag, which is allowed by %s", *ruleOf(plain.Steps))
+			return
+		}
+	}
+	switch out.Verdict {
 	case engine.Allow:
 		say(api.StepOutcomePasses, "the client may publish to %s", name).Rule = ruleOf(out.Steps)
 	case engine.Deny:

@@ -127,6 +127,10 @@ func TestExplainNamesRefusedLogins(t *testing.T) {
 	device.subscribe(t, "t", 1)
 	testkit.Must(t, device.Close())
 	awaitVerdict("arrives:later")
+	if _, err := dial(t, n, "device", credentials("other", "old"), persistent); err == nil {
+		t.Fatal("an unknown user was accepted")
+	}
+	awaitVerdict("arrives:later", "another username was rejected")
 	refuse()
 	awaitVerdict("arrives:unsure", "latest login was rejected")
 }

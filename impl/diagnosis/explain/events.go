@@ -41,10 +41,16 @@ func (x *Explainer) explainRefusedLogins(ctx context.Context, w *messagePath, ou
 		return false
 	}
 	last := refused[0]
-	if connected := x.o.Events.OfClient(ctx, id, api.EventKindConnected); len(connected) > 0 && connected[0].At.After(last.At) {
+	at, why := last.At.UTC().Format(timeLayout), cmp.Or(conv.Deref(last.Reason), "no reason was recorded")
+	switch connected := x.o.Events.OfClient(ctx, id, api.EventKindConnected); {
+	case len(connected) == 0:
+	case connected[0].At.After(last.At):
+		return false
+	case conv.Deref(connected[0].Username) != conv.Deref(last.Username): // it may have been anybody
+		w.step(x, api.StepStageLogin, api.StepOutcomeNote, id, "a login with this client ID but another username was rejected at %s: %s", at, why)
 		return false
 	}
-	w.step(x, api.StepStageLogin, outcome, id, "the client's latest login was rejected at %s: %s", last.At.UTC().Format(timeLayout), cmp.Or(conv.Deref(last.Reason), "no reason was recorded")).Advice =
+	w.step(x, api.StepStageLogin, outcome, id, "the client's latest login was rejected at %s: %s", at, why).Advice =
 		new("test the login with the client's credentials: lacewing ctl auth test")
 	return true
 }

@@ -168,7 +168,7 @@ func (x *Explainer) explainPublishRules(w *messagePath, p *engine.Predictor, nam
 		say(api.StepOutcomePasses, "the client may publish to %s", name).Rule = ruleOf(out.Steps)
 	case engine.Deny:
 		s := say(api.StepOutcomeEnds, "the client may not publish to %s", name)
-		s.Rule, s.Advice = ruleOf(out.Steps), adviceFor(out.Steps, "change the rule; the client's cached decision applies until it expires (acl_cache_ttl)")
+		s.Rule, s.Advice = ruleOf(out.Steps), adviceFor(out.Steps, "change the rule; a change in an external backend reaches a connected client within acl_cache_ttl")
 	default:
 		s := say(api.StepOutcomeUnsure, "whether the client may publish to %s depends on %s", name, out.Missing)
 		s.Advice = new(testLoginAdvice)

@@ -14,6 +14,8 @@ type Mosquitto struct {
 	LogFile      string // "" for none
 	LogsToOutput bool   // the log also goes to standard output if there is a LogFile
 	PIDFile      string
+	// Sources has the digests of the files that decide access.
+	Sources Sources
 	// CiteRule returns the operator's file and line for a topic of the translated rule in a line, or "". It may be nil.
 	CiteRule func(line, topic int, isPublish bool) string
 	// Reassigned has the places of the options that apply to another listener than in release 0.12.0.

@@ -29,7 +29,8 @@ type Restrictions struct {
 	// Users has the plugins whose users the layer states, and for each whether those load it.
 	Users map[string]bool `json:",omitempty"`
 	// IsMosquitto means that File is a mosquitto.conf, in which a restriction ends by removing its line.
-	IsMosquitto bool `json:",omitempty"`
+	IsMosquitto bool    `json:",omitempty"`
+	Sources     Sources `json:",omitempty"` // of that mosquitto.conf
 }
 
 // layer returns the layer of a loaded value, as the rule above counts it.
@@ -38,7 +39,9 @@ func (e entry) layer() Origin { return min(e.origin, OriginEnvironment) }
 // Restrictions returns what a layer restricts. authPlugins are all authentication plugins that exist.
 func (c *Config) Restrictions(layer Origin, authPlugins []string) Restrictions {
 	r := Restrictions{Layer: layer, File: absolute(c.file), Layers: c.Translation().Files, Values: map[string]string{}, Users: map[string]bool{}}
-	r.IsMosquitto = layer == OriginFile && c.Mosquitto() != nil
+	if m := c.Mosquitto(); layer == OriginFile && m != nil {
+		r.IsMosquitto, r.Sources = true, m.Sources
+	}
 	for name, e := range c.base {
 		isOfCluster := e.key.Plugin == "" && !e.key.Hot // a node without these keys does not reach its cluster
 		if e.layer() == layer && !e.isKept && e.key.isGuardWith(authPlugins) && !isOfCluster && !e.key.IsPermissive(e.value.text()) {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -35,7 +36,7 @@ func (c *Config) ReadSecretFiles(literal ...string) (*Config, []error) {
 			continue
 		}
 		reference := e.value.raw
-		text, err := readSecretFile(strings.TrimPrefix(reference, FileScheme))
+		text, err := readSecretFile(c.locateSecretFile(e))
 		if err == nil {
 			e.value, err = parse(e.key, text, 0)
 		}
@@ -48,6 +49,23 @@ func (c *Config) ReadSecretFiles(literal ...string) (*Config, []error) {
 		out.base[name] = e
 	}
 	return &out, faults
+}
+
+// locateSecretFile returns the path of the file that a secret names. A relative path starts at the working directory. If the
+// configuration file states it and nothing is there, it starts at the directory of that file.
+func (c *Config) locateSecretFile(e entry) string {
+	path := strings.TrimPrefix(cmp.Or(e.value.reference, e.value.raw), FileScheme)
+	if e.origin != OriginFile || filepath.IsAbs(path) {
+		return path
+	}
+	// The working directory may be closed to the node's user.
+	if _, err := os.Lstat(path); err == nil {
+		return path
+	}
+	if beside := filepath.Join(filepath.Dir(c.file), path); mayExist(beside) {
+		return beside
+	}
+	return path
 }
 
 // namesFile reports whether the entry is a secret whose file has not been read yet.
@@ -155,7 +173,7 @@ func (c *Config) InputFiles() map[string]string {
 		switch e := c.must(v.Key); {
 		case e.value.raw == "" || e.content != nil:
 		case e.namesFile() || e.value.reference != "":
-			paths[v.Key] = strings.TrimPrefix(cmp.Or(e.value.reference, e.value.raw), FileScheme)
+			paths[v.Key] = c.locateSecretFile(e)
 		case v.Row.Type == String && NamesInputFile(v.Key):
 			paths[v.Key] = c.Path(v.Key)
 		}

@@ -21,6 +21,25 @@ func loadWithSecrets(t *testing.T, o LoadOptions) (*Config, error) {
 	return c, errors.Join(faults...)
 }
 
+func TestRelativePathOfASecret(t *testing.T) {
+	const key = "node.cookie"
+	dir := t.TempDir()
+	t.Chdir(t.TempDir())
+	file := testkit.WriteFile(t, filepath.Join(dir, "lacewing.conf"), []byte(key+" = file://secret"))
+	testkit.WriteFile(t, filepath.Join(dir, "secret"), []byte("beside"))
+	if _, err := loadWithSecrets(t, LoadOptions{File: file, Set: []string{key + "=file://secret"}}); err == nil {
+		t.Error("the path of a flag starts at the configuration file")
+	}
+	for _, want := range []string{"beside", "working"} {
+		c, err := loadWithSecrets(t, LoadOptions{File: file})
+		testkit.Must(t, err)
+		if got := c.Secret(key).Reveal(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		testkit.WriteFile(t, "secret", []byte("working"))
+	}
+}
+
 func TestSecretsFromFiles(t *testing.T) {
 	const key, variable = "dashboard.default_user.password", "LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD"
 	path := filepath.Join(t.TempDir(), "secret")

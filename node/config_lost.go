@@ -67,7 +67,7 @@ func (n *Node) runtimeOf(base *config.Config) config.Runtime {
 }
 
 // findConfigLoss returns an error if the loaded configuration base would end a restriction that dir has recorded, although nobody has
-// stated that end.
+// stated that end, or one that mosquitto's files have gained since their translation.
 func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
 	runtime := n.runtimeOf(base)
 	cfg, _ := n.layered(base, runtime.Overrides) // applying the configuration logs the invalid values
@@ -103,7 +103,7 @@ func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
 	code := fmt.Sprintf("%.4x", sum.Sum(nil))
 	accepts := func(c *config.Config) bool { return strings.EqualFold(c.String(config.AcceptLossKey), code) }
 	if len(losses) == 0 || accepts(cfg) || accepts(base) { // an old runtime value must not hide a flag or a variable
-		return nil
+		return checkTranslationIsCurrent(dir, base, ofFile)
 	}
 	return errors.New(config.DescribeLosses(losses, ofFile, code))
 }
@@ -147,6 +147,9 @@ func (r restrictionsRecord) write(path string) error {
 
 // confirmStart is called when the start can no longer fail.
 func (n *Node) confirmStart(ctx context.Context) {
+	if n.leavesMosquitto() && !n.awaitsUsers() { // an import reports them itself
+		n.reportDifferingUsers()
+	}
 	_ = n.plugins.Reconfigure(ctx, func(plugins.Refresh) error { // it fails only when the node stops
 		n.confirmLoad()
 		return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
@@ -54,8 +55,8 @@ func (n *Node) reportReplacedACLFile() {
 	admin.SetAlarm(n.engine.Alarms(), alarm.ACLFileReplaced.New(summary))
 }
 
-// reportHiddenUsers names the stored users that the password file hides, and those that it has hidden and whose password is unchanged.
-// before and the result are the content of hiddenUsersFile.
+// reportHiddenUsers names the stored users that the password file hides, and those that it has hidden or that were imported, and whose
+// password is unchanged. before and the result are the content of hiddenUsersFile.
 func (n *Node) reportHiddenUsers(before map[string]string) map[string]string {
 	file, view := enforcer{n}.PasswordFile(), n.meta.View()
 	saltOf := func(name string) (string, bool) {
@@ -72,6 +73,11 @@ func (n *Node) reportHiddenUsers(before map[string]string) map[string]string {
 		_, isHidden := hidden[name]
 		if salt, isStored := saltOf(name); isStored && salt == was && !isHidden {
 			outliving[name] = salt
+		}
+	}
+	for _, name := range imports.ListImportedUsers(view) {
+		if _, isHidden := hidden[name]; !isHidden && file.Path != "" {
+			outliving[name], _ = saltOf(name)
 		}
 	}
 	describe := func(users map[string]string, effect string) string {

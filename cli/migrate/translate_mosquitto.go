@@ -3,6 +3,7 @@ package migrate
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -44,10 +45,11 @@ func TranslateMosquitto(o config.LoadOptions, dir string, give func(path, dataDi
 	}
 	dir, dirErr := filepath.Abs(cmp.Or(dir, filepath.Join(filepath.Dir(o.File), DefaultOutput)))
 	dataDir, err := filepath.Abs(cfg.String("node.data_dir"))
-	if err = errors.Join(dirErr, err); err != nil {
+	source, sourceErr := filepath.Abs(o.File)
+	if err = errors.Join(dirErr, err, sourceErr); err != nil {
 		return err
 	}
-	w := ownWriter{dir: dir, values: map[string]string{}, files: map[string][]byte{}}
+	w := ownWriter{values: map[string]string{}, files: map[string][]byte{}}
 	if err := errors.Join(w.addSettings(cfg.Translation().Settings), w.addUsers(data, cfg.Mosquitto().HasPasswords)); err != nil {
 		return err
 	}
@@ -60,9 +62,8 @@ func TranslateMosquitto(o config.LoadOptions, dir string, give func(path, dataDi
 		w.values[config.UserKey] = user
 	}
 	w.files[OwnFile] = w.format()
-	if slices.ContainsFunc(slices.Collect(maps.Keys(w.files)), isPrivate) {
-		w.files[privateDir+".gitignore"] = []byte("*\n")
-	}
+	w.files[config.SourcesFile], _ = json.Marshal(config.TranslationRecord{File: source, Sources: cfg.Mosquitto().Sources}) // strings are always valid
+	w.files[privateDir+".gitignore"] = []byte("*\n")
 	if err := writeFiles(dir, w.files, isPrivate, func(path string) error { return give(path, dataDir, user) }, stdout); err != nil {
 		return err
 	}
@@ -77,9 +78,8 @@ func isPrivate(name string) bool { return strings.HasPrefix(name, privateDir) }
 
 // ownWriter collects the values of lacewing.conf, and the files that they name.
 type ownWriter struct {
-	dir     string // absolute
 	values  map[string]string
-	files   map[string][]byte // by their paths below dir
+	files   map[string][]byte // by their paths below the output directory
 	notices []string
 }
 
@@ -99,7 +99,7 @@ func (w *ownWriter) addSettings(settings []config.Setting) error {
 			w.notices = append(w.notices, s.Key+" names a copy, which later changes of the original files do not reach")
 		case k.Type == config.SecretT && s.Value != "":
 			w.files[privateDir+s.Key] = []byte(s.Value + "\n")
-			w.values[s.Key] = config.FileScheme + filepath.Join(w.dir, privateDir, s.Key)
+			w.values[s.Key] = config.FileScheme + privateDir + s.Key
 		default:
 			w.values[s.Key] = s.Value
 		}

@@ -2,6 +2,7 @@ package acl
 
 import (
 	"fmt"
+	"iter"
 	"strings"
 )
 
@@ -26,17 +27,35 @@ const (
 	coveredTopic           // what an allow rule with the filter in text matches
 )
 
-// shadowWarnings describes the rules that never match because earlier rules decide all their requests. It takes linear time, and
-// therefore finds only the common cases.
-func (r *Rules) shadowWarnings() (warnings []string) {
-	decided, count := map[scope]int{}, 0
-	for i := range r.rules {
-		u := &r.rules[i]
-		earlier, isShadowed := u.findShadow(decided)
-		if !isShadowed {
-			u.addScopes(decided, i)
-			continue
+// shadows yields the index of each rule that never matches, and that of the last earlier rule that is needed to decide all its requests. It
+// takes linear time, and therefore finds only the common cases.
+func (r *Rules) shadows() iter.Seq2[int, int] {
+	return func(yield func(int, int) bool) {
+		decided := map[scope]int{}
+		for i := range r.rules {
+			if earlier, isShadowed := r.rules[i].findShadow(decided); !isShadowed {
+				r.rules[i].addScopes(decided, i)
+			} else if !yield(i, earlier) {
+				return
+			}
 		}
+	}
+}
+
+// ShadowedLines returns the first lines of the rules of a file that never match, in ascending order.
+func (r *Rules) ShadowedLines() (lines []int) {
+	for i := range r.shadows() {
+		if i < len(r.sources) {
+			lines = append(lines, r.sources[i].Line)
+		}
+	}
+	return lines
+}
+
+// shadowWarnings describes the rules that never match.
+func (r *Rules) shadowWarnings() (warnings []string) {
+	count := 0
+	for i, earlier := range r.shadows() {
 		count++
 		if count <= maxShadowWarnings {
 			warnings = append(warnings, r.describeShadow(i, earlier))

@@ -30,6 +30,30 @@ func (c *citations) add(text string, origins []origin) {
 	c.byLine[c.lines+1] = origins
 }
 
+// removeLines returns text without the lines that have the given ascending numbers, and moves the citations of the others.
+func (c *citations) removeLines(text string, numbers []int) string {
+	if len(numbers) == 0 {
+		return text
+	}
+	var out strings.Builder
+	byLine, read, written := map[int][]origin{}, 0, 0
+	for line := range strings.Lines(text) {
+		read++
+		if len(numbers) > 0 && numbers[0] == read {
+			numbers = numbers[1:]
+			continue
+		}
+		if line == "\n" && strings.HasSuffix(out.String(), "\n\n") { // a whole paragraph is gone
+			continue
+		}
+		out.WriteString(line)
+		written++
+		byLine[written] = c.byLine[read]
+	}
+	c.byLine = byLine
+	return out.String()
+}
+
 // cite implements acl.Citation.
 func (c *citations) cite(line, topic int, isPublish bool) string {
 	origins := c.byLine[line]

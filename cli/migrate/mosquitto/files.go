@@ -128,6 +128,9 @@ func (r *reader) include(name string) {
 		r.unreadable(inventory.Settings, "include_dir "+name, err)
 		return
 	}
+	if r.start != nil {
+		r.start.sources.AddDirectory(dir, files)
+	}
 	slices.SortStableFunc(files, func(a, b fs.DirEntry) int {
 		return strings.Compare(strings.ToLower(a.Name()), strings.ToLower(b.Name()))
 	})

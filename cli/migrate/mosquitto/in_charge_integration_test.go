@@ -75,7 +75,8 @@ func TestUsersOfThePasswordFileAreReadOnly(t *testing.T) {
 
 func TestRulesAreCitedByTheirOwnLines(t *testing.T) {
 	s := newSite(t)
-	rules := "user u\ntopic read a\ntopic write a\ntopic b/#\ntopic deny b/lock\npattern own/%u\n"
+	rules := "user u\ntopic read a\ntopic write a\ntopic b/#\ntopic deny b/lock\npattern own/%u\n" +
+		"user locked\ntopic deny #\n" // one of its rules is omitted, which moves the others
 	s.write(files{"mosquitto.conf": "password_file passwd;acl_file rules", "passwd": passwordLine("u", "secret"), "rules": rules, "all.conf": "{allow, all}.\n"})
 	s.runNode()
 	const trial = ctl + "auth test --user u "

@@ -173,6 +173,128 @@ func TestLeavingWithoutTheUsersStops(t *testing.T) {
 	s.expectFailure("start -c "+ownConf+" --set mqtt.user_import_file=", "the plugin auth_username")
 }
 
+func TestChangesAfterTheTranslationStopTheFirstStart(t *testing.T) {
+	s := newSite(t)
+	testkit.Must(t, os.Mkdir(filepath.Join(s.dir, "d"), 0o700))
+	kept := passwordLine("u", "secret")
+	original := files{"mosquitto.conf": "password_file passwd;acl_file rules;include_dir d", "passwd": kept + passwordLine("gone", "secret"), "rules": "pattern t\n"}
+	s.write(original)
+	s.lacewing("config", "translate", "mosquitto.conf")
+	expectStop := func(name string) {
+		t.Helper()
+		for _, args := range []string{"config check ", "start -c "} {
+			s.expectFailure(args+ownConf, filepath.Join(s.dir, name)+"\n", "lacewing config translate "+filepath.Join(s.dir, "mosquitto.conf"))
+		}
+	}
+	for name, text := range (files{"passwd": kept, "rules": "", "mosquitto.conf": "password_file other"}) {
+		s.write(files{name: text})
+		expectStop(name)
+		s.write(original)
+	}
+	s.write(files{"d/new.conf": "acl_file other\n"})
+	expectStop("d")
+	testkit.Must(t, os.Remove(filepath.Join(s.dir, "d", "new.conf")))
+
+	// The node remembers a change that it has loaded, even if the file is gone.
+	s.runNode()
+	s.write(files{"passwd": kept})
+	s.reload()
+	testkit.Must(t, errors.Join(s.Stop(), os.Remove(filepath.Join(s.dir, "passwd"))))
+	expectStop("passwd")
+	s.lacewing("config", "check", ownConf, "--set", "node.data_dir=elsewhere")
+
+	s.write(files{"passwd": kept})
+	s.runTranslated()
+	equal(t, "the removed user is refused", s.login("c", "gone", "secret") == nil, true)
+	testkit.Must(t, s.Stop())
+	s.write(original)
+	s.runOwn()
+	equal(t, "a later start serves", s.login("c", "u", "secret") != nil, true)
+}
+
+func TestRestoreFromBeforeTheTranslation(t *testing.T) {
+	s := newSite(t)
+	s.write(files{"mosquitto.conf": "password_file passwd", "passwd": passwordLine("u", "secret")})
+	s.runNode()
+	const ctl = "ctl -d data "
+	run := func(args string) { s.lacewing(strings.Fields(ctl + args)...) }
+	run("backup --full full")
+	run("backup metadata")
+	testkit.Must(t, s.Stop())
+	s.runTranslated()
+	for _, args := range []string{"--replace full", "metadata"} {
+		run("restore " + args)
+		equal(t, args+": the first client gets in", s.login("c", "u", "secret") != nil, true)
+	}
+
+	users, moved := filepath.Join(s.dir, "lacewing-config", "private", "users.csv"), filepath.Join(s.dir, "users.csv")
+	testkit.Must(t, os.Rename(users, moved))
+	s.expect(ctl+"restore --replace full", "the backup lacks the imported users", "users.csv", "lacewing config translate")
+	testkit.Must(t, os.Rename(moved, users))
+	testkit.Eventually(t, "a login", func() bool { return s.login("c", "u", "secret") != nil })
+
+	for _, args := range []string{"full", "--accept"} {
+		testkit.Must(t, errors.Join(s.Stop(), os.RemoveAll(filepath.Join(s.dir, "data"))))
+		s.runOwn("--set", "node.await_restore=on")
+		run("restore " + args)
+		equal(t, args+": the first client of a new node gets in", s.login("c", "u", "secret") != nil, true)
+	}
+}
+
+func TestSecondTranslationNamesTheUsersThatDiffer(t *testing.T) {
+	s := newSite(t)
+	kept := passwordLine("changed", "secret") + passwordLine("deleted", "secret") + passwordLine("same", "secret")
+	s.write(files{"mosquitto.conf": "password_file passwd", "passwd": kept + passwordLine("sold", "secret")})
+	s.runTranslated()
+	const ctl, skips = "ctl -d data ", "the file does not apply"
+	equal(t, "the first start warns", strings.Contains(s.Output.String(), skips), false)
+	equal(t, "a login, which may renew the hash", s.login("c", "same", "secret") != nil, true)
+	s.lacewing(strings.Fields(ctl + "users update changed other")...)
+	s.lacewing(strings.Fields(ctl + "users delete deleted")...)
+	testkit.Must(t, s.Stop())
+
+	s.write(files{"passwd": kept})
+	s.runNode()
+	s.expect(ctl+"alerts --json", "user_outlives_file", `sold\" (1 in total)`)
+	testkit.Must(t, s.Stop())
+
+	s.runTranslated()
+	command, err := s.Match(&s.Output, `users="changed, deleted" command="lacewing ([^"]+)"`)
+	testkit.Must(t, err)
+	testkit.Must(t, second(s.Match(&s.Output, `(no longer has them.* users=sold )`)))
+	admits := func() []bool {
+		return []bool{s.login("changed", "changed", "secret") != nil, s.login("deleted", "deleted", "secret") != nil}
+	}
+	equal(t, "the old passwords work", admits(), []bool{false, false})
+	s.lacewing(strings.Fields(command)...)
+	equal(t, "they work after the command", admits(), []bool{true, true})
+
+	s.lacewing(strings.Fields(ctl + "users delete deleted")...)
+	testkit.Must(t, s.Stop())
+	s.runOwn()
+	equal(t, "a later start warns", strings.Contains(s.Output.String(), skips), false)
+}
+
+func TestTranslationCanBeMovedAndEdited(t *testing.T) {
+	s := newSite(t)
+	s.write(files{
+		"mosquitto.conf": "password_file passwd;acl_file rules;connection hq;address " + testkit.Address(t) + ";remote_username site;remote_password secret;topic up/# out 1",
+		"passwd":         passwordLine("admin", "secret"),
+		"rules":          "user admin\ntopic #\ntopic read $SYS/#\nuser reader\ntopic read #\nuser locked\ntopic deny #\npattern u/%u/#\npattern deny u/%u/lock\n",
+	})
+	s.lacewing("config", "translate", "mosquitto.conf")
+	testkit.Must(t, os.Rename(filepath.Join(s.dir, "lacewing-config"), filepath.Join(s.dir, "moved")))
+	s.expect("config check moved/lacewing.conf", "is valid", "!never matches")
+	rules, err := os.ReadFile(filepath.Join(s.dir, "moved", "acl.conf"))
+	testkit.Must(t, err)
+	equal(t, "the rules of admin", strings.Count(string(rules), `{user, "admin"}`), 6)
+	for _, comment := range []string{topComment, wildcardComment, endComment} {
+		equal(t, comment, strings.Count(string(rules), comment), 1)
+	}
+	s.write(files{"moved/acl.conf": string(rules) + "{allow, all, publish, [\"late\"]}.\n"})
+	s.expect("config check moved/lacewing.conf", "never matches, because {deny, all}")
+}
+
 func TestTranslationKeepsTheSystemUser(t *testing.T) {
 	nobody, err := user.Lookup("nobody")
 	if err != nil || os.Geteuid() != 0 {

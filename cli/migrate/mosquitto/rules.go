@@ -13,8 +13,18 @@ import (
 // anyUser selects every client that has a username.
 const anyUser = `{user, {re, "(?s)."}}`
 
-// wildcardName selects the clients to which mosquitto applies no pattern rule.
-const wildcardName = `{'or', [{client, {re, "[+#]"}}, {user, {re, "[+#]"}}]}`
+// These select the clients to which mosquitto applies no pattern rule: all of them, and those of a user with an ordinary name.
+const (
+	wildcardName     = `{'or', [` + wildcardClientID + `, {user, {re, "[+#]"}}]}`
+	wildcardClientID = `{client, {re, "[+#]"}}`
+)
+
+// The comments for the people who edit the result of config translate.
+const (
+	topComment      = "\n%% Add your own rules here. Further down, a rule that denies everything else may come first.\n"
+	wildcardComment = `%% {re, "[+#]"} selects a client ID or username with + or # in it. As in mosquitto, "pattern" lines give such a client nothing.` + "\n"
+	endComment      = "%% A rule below this line never matches. Add rules at the top of this file.\n"
+)
 
 // allRules names the row that says that the translated rules deny everything.
 const allRules = "all rules"
@@ -39,11 +49,12 @@ func (r *reader) rules(anonymous bool) {
 		return
 	}
 	text := r.aclConf(anonymous)
-	if _, err := acl.Parse("acl.conf", strings.NewReader(text)); err != nil {
+	parsed, err := acl.Parse("acl.conf", strings.NewReader(text))
+	if err != nil {
 		r.missing(inventory.Rules, allRules, 1, "acl.conf denies everything, because a node would refuse the translated rules: "+err.Error(), "use patterns, or keep the rules in a database")
 		return
 	}
-	r.inv.Rules = text
+	r.inv.Rules = r.citations.removeLines(text, parsed.ShadowedLines())
 	for _, s := range r.policy.sources {
 		if r.grantsWideFilters() {
 			r.whole(inventory.Rules, s.name, s.rules, "becomes acl.conf")
@@ -68,11 +79,17 @@ func (r *reader) aclConf(anonymous bool) string {
 		w.text.WriteString("{deny, all, pubsub, [\"$CONTROL/#\"]}.\n")
 	}
 	if r.start != nil {
+		w.text.WriteString(topComment)
+		w.beginParagraph()
 		w.writeOpenListeners()
 		w.writeOwnRules()
 	}
 	w.writePolicy(r.policy, anonymous)
-	return w.text.String() + denyAll
+	w.text.WriteString(denyAll)
+	if r.start != nil {
+		w.text.WriteString(endComment)
+	}
+	return w.text.String()
 }
 
 type ruleWriter struct {
@@ -80,6 +97,8 @@ type ruleWriter struct {
 	text   strings.Builder
 	policy *policy // the one that is being written
 	zone   string  // selects the clients that policy applies to; "" for all
+
+	hasExplained bool // text has wildcardComment
 }
 
 // writePolicy writes three parts: rules for users, pattern rules, and rules for anonymous clients. acl.conf cannot select
@@ -130,10 +149,20 @@ func (w *ruleWriter) writeWithoutPatterns(who string, own rights) {
 	couldAllow := func(e entry) bool {
 		return e.allow && !(strings.Contains(e.filter, "%c") && strings.Contains(e.filter, "%u"))
 	}
-	if !own.dynamic && w.policy.patterns.has(couldAllow) {
-		w.write(both(who, wildcardName), own)
-		w.denyRest(both(who, wildcardName))
+	if own.dynamic || !w.policy.patterns.has(couldAllow) {
+		return
 	}
+	if w.start != nil && !w.hasExplained {
+		w.text.WriteString(wildcardComment)
+		w.hasExplained = true
+	}
+	if w.user == "" {
+		who = both(who, wildcardName)
+	} else {
+		who = both(who, wildcardClientID)
+	}
+	w.write(who, own)
+	w.denyRest(who)
 }
 
 // both selects the clients that match a and b. An empty a matches all.
@@ -185,11 +214,21 @@ func (w *ruleWriter) writeUser(name string) {
 		w.write(who, own)
 		return
 	}
-	if own.clientID != "" {
+	matchesAll := func(e entry) bool { return e.filter == "#" }
+	switch patterns := w.policy.patterns; {
+	case own.clientID != "":
 		w.write(both(who, "{client, "+quote(own.clientID)+"}"), own)
-	} else {
+	case own.dynamic || strings.ContainsAny(name, "+#"): // no pattern applies
+		w.write(who, own)
+	case isDollar(name) || patterns.has(func(e entry) bool { return isDollar(e.filter) }): // those patterns must precede the user's wildcards
 		w.writeWithoutPatterns(who, own)
 		w.write(who, w.policy.of(name))
+	case slices.ContainsFunc(own.read, matchesAll) && slices.ContainsFunc(own.write, matchesAll): // nothing is left for a pattern
+		w.write(who, own)
+	default:
+		w.write(who, own)
+		w.writeWithoutPatterns(who, rights{})
+		w.write(who, patterns)
 	}
 	w.denyRest(who)
 }

@@ -53,6 +53,12 @@ func TestDenialWithinAFilterIsPlain(t *testing.T) {
 	equal(t, "a/#", rulesOf(t, inv).Authorize(info("u", "c"), engine.ActionSubscribe, "a/#"), engine.Allow)
 }
 
+func TestStricterPatternNamesTheRelease(t *testing.T) {
+	inv := read(t, tree(t, files{"acl": "user u\ntopic lit/%u\npattern read dev-%u/#\n"}), "acl")
+	equal(t, "rows for the pattern", counted(inv, inventory.Rules, inventory.Changed, "dev-%u/# is stricter than in mosquitto 2.0") > 0, true)
+	equal(t, "rows for the topic", counted(inv, inventory.Rules, inventory.Changed, "lit/%u is stricter than in mosquitto:") > 0, true)
+}
+
 func TestControlTopicsAreDeniedAndReported(t *testing.T) {
 	inv := read(t, tree(t, files{"dynamic-security.json": `{"clients": [{"username": "admin", "roles": [{"rolename": "admin"}]}],
 		"roles": [{"rolename": "admin", "acls": [{"acltype": "publishClientSend", "topic": "$CONTROL/dynamic-security/#", "allow": true}]}]}`}), "dynamic-security.json")

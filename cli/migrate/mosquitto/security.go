@@ -93,6 +93,9 @@ func (r *reader) readAuthFile(kind inventory.Kind, name string) (string, bool) {
 	}
 	text, err := readText(r.locate(name))
 	r.noteInput(r.locate(name))
+	if r.start != nil {
+		r.start.sources.AddFile(r.locate(name), text)
+	}
 	if err != nil {
 		r.unreadable(kind, name, err)
 		if kind == inventory.Rules {

@@ -52,7 +52,7 @@ type Deployment struct {
 // parse returns a reader that has read the configuration, but none of the files that it refers to. d.mu is held.
 func (d *Deployment) parse(table *config.Table) (r *reader, err error) {
 	r = newReader("", table)
-	r.start = &startup{Deployment: d, places: map[string]string{}}
+	r.start = &startup{Deployment: d, places: map[string]string{}, sources: config.Sources{}}
 	text := ""
 	if d.File != "" {
 		if text, err = r.readConf(d.File); err != nil {
@@ -118,6 +118,7 @@ func (r *reader) readConf(path string) (string, error) {
 			s.texts = map[string]string{}
 		}
 		s.texts[path], s.Files = text, append(s.Files, path)
+		s.sources.AddFile(r.locate(path), text)
 	}
 	return text, err
 }
@@ -168,6 +169,7 @@ type startup struct {
 	config.Translation
 	own         *config.Config    // the node's variables and flags
 	places      map[string]string // the file and line that each key comes from
+	sources     config.Sources
 	dataDir     string
 	hasImported bool // the node no longer needs mosquitto.db
 }
@@ -182,7 +184,7 @@ func (d *Deployment) Prepare(table *config.Table, o config.LoadOptions) (_ confi
 	r, err := d.parse(table)
 	s := r.start
 	s.own, _ = config.LoadValid(table, o) // the final load reports the errors
-	s.Main, s.Mosquitto, o.Translation = d.File, &config.Mosquitto{Reassigned: slices.Compact(r.conf.reassigned)}, &s.Translation
+	s.Main, s.Mosquitto, o.Translation = d.File, &config.Mosquitto{Sources: s.sources, Reassigned: slices.Compact(r.conf.reassigned)}, &s.Translation
 	if err == nil && d.hadListeners && r.conf.localOnly { // more often a failed copy than an intent to admit all local clients
 		err = &config.Fault{Source: d.File, Reason: "the configuration no longer has a listener; if that is intended, restart the node"}
 	}

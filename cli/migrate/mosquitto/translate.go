@@ -171,5 +171,12 @@ func (t translator) level(level string, pattern bool) (string, bool) {
 
 // reportStricter reports that a rule grants less than it did in mosquitto.
 func (t translator) reportStricter(e entry, why string) {
-	t.changed(inventory.Rules, t.rowName("rule for "+e.filter), 1, "is stricter than in mosquitto: "+why, "add explicit rules for the topics that these clients need at the top of acl.conf")
+	broker := "mosquitto"
+	isWithinLevel := func(level string) bool {
+		return !isPlaceholder(level) && (strings.Contains(level, "%u") || strings.Contains(level, "%c"))
+	}
+	if e.pattern && slices.ContainsFunc(strings.Split(e.filter, "/"), isWithinLevel) {
+		broker = "mosquitto 2.0 (2.1 takes a placeholder inside a level as text)"
+	}
+	t.changed(inventory.Rules, t.rowName("rule for "+e.filter), 1, "is stricter than in "+broker+": "+why, "add explicit rules for the topics that these clients need at the top of acl.conf")
 }

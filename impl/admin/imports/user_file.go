@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 	"github.com/lacewing-mqtt/lacewing/plugins/authusername"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -73,9 +72,9 @@ func (im *Service) HasTakenUsers(users UserFile) bool {
 	return in.ledger.has(userFileTaken) && !slices.ContainsFunc(users, func(u fileUser) bool { return !in.ledger.has(u.line) })
 }
 
-// TakeUsers imports the users that the cluster has not seen. The tally has those that were stored, and those that were changed or deleted
-// since an earlier line with their name.
-func (im *Service) TakeUsers(ctx context.Context, users UserFile) (sum api.ImportTally, err error) {
+// TakeUsers imports the users that the cluster has not seen. It returns how many it has stored. It skips those that were changed or
+// deleted since an earlier line with their name.
+func (im *Service) TakeUsers(ctx context.Context, users UserFile) (count int, err error) {
 	in := im.intake
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -89,21 +88,19 @@ func (im *Service) TakeUsers(ctx context.Context, users UserFile) (sum api.Impor
 			return in.store.ImportCredentials(ctx, p.users, p.receipts)
 		})
 		if err != nil {
-			return sum, fmt.Errorf("store the users of %s: %w", config.UserImportKey, err)
+			return count, fmt.Errorf("store the users of %s: %w", config.UserImportKey, err)
 		}
-		sum.Here, sum.Kept = sum.Here+len(done.users), sum.Kept+len(done.kept)
-		sum.KeptNames = append(sum.KeptNames, done.kept[:min(len(done.kept), maxNamed-len(sum.KeptNames))]...)
+		count += len(done.users)
 	}
 	if in.ledger.has(userFileTaken) {
-		return sum, nil
+		return count, nil
 	}
-	return sum, in.store.AddReceipts(ctx, slices.Concat(userFileTaken[:], present[:], present[:]))
+	return count, in.store.AddReceipts(ctx, slices.Concat(userFileTaken[:], present[:], present[:]))
 }
 
 // userPlan is what one command stores.
 type userPlan struct {
 	users    []raftstore.Credential
-	kept     []string
 	receipts []byte
 }
 
@@ -115,15 +112,52 @@ func (in *intake) planUsers(v raftstore.View, users UserFile) (p userPlan) {
 			continue
 		}
 		p.receipts = append(p.receipts, slices.Concat(u.line[:], present[:], present[:])...)
-		name := identify("user file name", u.ID)
-		earlier, wasImported := in.ledger.receipts[name]
-		stored, exists := v.Credential(u.Kind, u.ID)
-		if isUntouched := exists && userMark(stored.Superuser, stored.Salt) == earlier.here; wasImported && !isUntouched {
-			p.kept = append(p.kept, u.ID)
+		name := identifyFileUser(u.ID)
+		if stored, exists := v.Credential(u.Kind, u.ID); in.ledger.has(name) && !(exists && in.ledger.isAsImported(stored)) {
 			continue
 		}
-		here := userMark(u.Superuser, u.Salt)
-		p.users, p.receipts = append(p.users, u.Credential), append(p.receipts, slices.Concat(name[:], present[:], here[:])...)
+		source, here := fingerprintOf(u.line[:]), userMark(u.Superuser, u.Salt)
+		p.users, p.receipts = append(p.users, u.Credential), append(p.receipts, slices.Concat(name[:], source[:], here[:])...)
 	}
 	return p
+}
+
+func identifyFileUser(name string) identity { return identify("user file name", name) }
+
+// isAsImported reports whether a stored user comes from a file, and nobody has changed it since.
+func (l *ledger) isAsImported(stored raftstore.Credential) bool {
+	r, wasImported := l.receipts[identifyFileUser(stored.ID)]
+	return wasImported && r.here == userMark(stored.Superuser, stored.Salt)
+}
+
+// ListImportedUsers returns the names of the stored users that come from a file, and that nobody has changed since.
+func ListImportedUsers(v raftstore.View) (names []string) {
+	var l ledger
+	v.EachCredential(authusername.Kind, "", func(stored raftstore.Credential) bool {
+		if l.receipts == nil { // there may be many receipts, and no user
+			l.read(v)
+		}
+		if l.isAsImported(stored) {
+			names = append(names, stored.ID)
+		}
+		return true
+	})
+	return names
+}
+
+// Compare returns the users of the file that are not stored as it has them, and those of [ListImportedUsers] that it lacks.
+func (users UserFile) Compare(v raftstore.View) (skipped, extra []string) {
+	var l ledger
+	l.read(v)
+	isInFile := make(map[string]bool, len(users))
+	for _, u := range users {
+		isInFile[u.ID] = true
+		stored, exists := v.Credential(u.Kind, u.ID)
+		isOfLine := l.isAsImported(stored) && l.receipts[identifyFileUser(u.ID)].source == fingerprintOf(u.line[:]) // a login may have renewed the hash
+		isEqual := stored.Hash == u.Hash && stored.Superuser == u.Superuser
+		if !exists || !isOfLine && !isEqual {
+			skipped = append(skipped, u.ID)
+		}
+	}
+	return skipped, slices.DeleteFunc(ListImportedUsers(v), func(name string) bool { return isInFile[name] })
 }

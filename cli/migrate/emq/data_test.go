@@ -61,7 +61,7 @@ func TestDatabases(t *testing.T) {
 		for _, l := range inv.AccessLists {
 			lists = append(lists, l.Username, l.Rules)
 		}
-		equal(t, "access lists", lists, "[pump [{allow publish a}] "+raftstore.AllClients+" [{deny subscribe a} {deny publish a}]]")
+		equal(t, "access lists", lists, "[pump [allow publish a] "+raftstore.AllClients+" [deny subscribe a deny publish a]]")
 		equal(t, "rules in text form", inv.FirstRules, "")
 		hasRows(t, inv, "in memory only")
 	})

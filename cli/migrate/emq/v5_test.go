@@ -328,7 +328,7 @@ func TestEMQX5API(t *testing.T) {
 	equal(t, "bans and delayed messages", []int{len(inv.Bans), len(inv.Delayed)}, "[1 1]")
 	_, rules, _ := strings.Cut(inv.Rules, "\n")
 	equal(t, "rules", rules, "{allow, all}.\n")
-	equal(t, "lists", []any{len(inv.AccessLists), inv.AccessLists[0].Username, inv.AccessLists[0].Rules}, "[1 pump [{deny all eq #}]]")
+	equal(t, "lists", []any{len(inv.AccessLists), inv.AccessLists[0].Username, inv.AccessLists[0].Rules}, "[1 pump [deny all eq #]]")
 	hasSettings(t, inv, "listener.tcp.external=0.0.0.0:2883", "listener.ssl.external=off", "mqtt.allow_anonymous=false")
 	hasRows(t, inv, "users left 0 stored device passwords")
 

@@ -150,7 +150,8 @@ func TestCheckOutlastsItsSubscription(t *testing.T) {
 		p.wantTopics(want...)
 		p.say(sub("a/news", 1))
 		w.send("a/news")
-		testkit.Eventually(t, "the wait", func() bool { return engine.IsBlocked(w.e, "id") })
+		// The check sets its timer when it ends, and a timer that is set after the clock has moved waits for the next move.
+		testkit.Eventually(t, "the wait", func() bool { return engine.IsBlocked(w.e, "id") && !engine.IsRefreshing(w.e) })
 		w.pass(engine.BacklogWait + time.Second)
 		testkit.Eventually(t, "the end of the wait", func() bool { return !engine.IsRefreshing(w.e) })
 		p.wantTopics("a/news")

@@ -53,7 +53,7 @@ TIER = $(BROKER_ID) tools/test.sh
 # test runs the quick tier, which needs only Go. CI replaces QUICK_FLAGS, so that test-rest can leave out these packages.
 QUICK_FLAGS = -short
 test: test-binary
-	@$(TIER) quick $(TEST) -timeout 10m $(QUICK_FLAGS)
+	@$(TIER) quick $(TEST) $(QUICK_FLAGS)
 
 # test-changed tests the packages that differ from the main branch, or from BASE.
 test-changed:

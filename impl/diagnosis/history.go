@@ -74,8 +74,9 @@ func (k *historyWriter) fillRest(h *history.File, at time.Time, metrics *[histor
 	if time.Since(k.restEnd) > history.Step {
 		return nil
 	}
-	last := at.Add(-time.Since(k.plannedAt)).Truncate(history.Step) // the wall clock may have been set since that record
-	for t := last.Add(history.Step); t.Before(at.Truncate(history.Step)); t = t.Add(history.Step) {
+	// Put stores a record in the nearest step.
+	last := at.Add(-time.Since(k.plannedAt)).Round(history.Step) // the wall clock may have been set since that record
+	for t := last.Add(history.Step); t.Before(at.Round(history.Step)); t = t.Add(history.Step) {
 		err = cmp.Or(err, h.Put(t, metrics))
 	}
 	return err

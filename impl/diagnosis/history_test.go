@@ -106,29 +106,31 @@ func TestChartFillsARestButNotAPause(t *testing.T) {
 		"the end of the rest":       {time.Minute, 0},
 		"a pause":                   {2 * time.Minute, 11},
 	} {
-		testkit.RunBubble(t, name, func(t *testing.T) {
-			w := newNode(t, "n")
-			w.m.o.Dir = t.TempDir()
-			time.Sleep(periodic.Until(periodic.RestPeriod))
-			k, began := &historyWriter{m: w.m}, time.Now()
-			k.step(t.Context(), false)
-			defer w.m.history.Load().Close()
-			k.planStep()
-			time.Sleep(c.wait)
-			k.step(t.Context(), true)
-			q := historyQuestion{From: began.Truncate(history.Step), Step: 10, Len: int(c.wait/history.Step) + 1, Figures: []string{"connections"}}
-			answer, err := w.m.ownHistory(t.Context(), q)
-			testkit.Must(t, err)
-			gaps := 0
-			for _, v := range answer.Series[0].Values {
-				if v.IsNull() {
-					gaps++
+		for _, shift := range []time.Duration{0, history.Step / 2} { // a rest may end in either half of a step
+			testkit.RunBubble(t, name+" after "+shift.String(), func(t *testing.T) {
+				w := newNode(t, "n")
+				w.m.o.Dir = t.TempDir()
+				time.Sleep(periodic.Until(periodic.RestPeriod) + shift)
+				k, began := &historyWriter{m: w.m}, time.Now()
+				k.step(t.Context(), false)
+				defer w.m.history.Load().Close()
+				k.planStep()
+				time.Sleep(c.wait)
+				k.step(t.Context(), true)
+				q := historyQuestion{From: began.Round(history.Step), Step: 10, Len: int(c.wait/history.Step) + 1, Figures: []string{"connections"}}
+				answer, err := w.m.ownHistory(t.Context(), q)
+				testkit.Must(t, err)
+				gaps := 0
+				for _, v := range answer.Series[0].Values {
+					if v.IsNull() {
+						gaps++
+					}
 				}
-			}
-			if gaps != c.wantGaps {
-				t.Errorf("got %d gaps, want %d", gaps, c.wantGaps)
-			}
-		})
+				if gaps != c.wantGaps {
+					t.Errorf("got %d gaps, want %d", gaps, c.wantGaps)
+				}
+			})
+		}
 	}
 }
 

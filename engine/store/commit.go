@@ -45,8 +45,6 @@ type writer struct {
 	watchedFile *watched // the newest segment
 	watchAt     time.Time
 
-	ownScheduler periodic.Scheduler // for a client that has none
-
 	faulty    bool
 	faultAt   time.Time
 	retryAt   time.Time

@@ -19,6 +19,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 )
 
 // Durability selects when a change counts as committed.
@@ -169,7 +170,8 @@ type Disk struct {
 	writer // owned by the committer after Start
 	space  // likewise
 
-	backlogLog loglimit.Limiter
+	backlogLog   loglimit.Limiter
+	ownScheduler periodic.Scheduler // for a client that has none
 
 	mu         sync.Mutex      // guards the fields below; only journal.mu may be locked while it is held
 	segments   []segment       // ordered by base; the last one is being written

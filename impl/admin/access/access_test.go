@@ -27,6 +27,7 @@ func (e *fileRules) ApplyRules()                                {}
 func (e *fileRules) IsInheriting() bool                         { return false }
 func (e *fileRules) ClientCAs() map[string]string               { return nil }
 func (e *fileRules) CRLDigests() []string                       { return nil }
+func (e *fileRules) PasswordFile() (none PasswordFile)          { return none }
 func (e *fileRules) RecheckSubscriptions(context.Context) error { e.rechecked++; return nil }
 
 func (e *fileRules) Chain() accesslist.Chain {

@@ -134,6 +134,10 @@ func (s *Service) addCredential(ctx context.Context, c raftstore.Credential, sup
 	if s.cluster.Store.ConfinesNewUsers(ctx) && l != nil && l.IsDeleted() && !conv.Deref(superuser) {
 		admin.Warn(ctx, "user %.100q starts confined, because lists are in use: "+confinedAdvice, c.ID)
 	}
+	wouldBeConfined := CredentialKind(c.Kind) == ByUsername && s.cluster.Config().KeepsListsConfining() && s.cluster.Store.View().HasAccessLists()
+	if wouldBeConfined && l == nil && !conv.Deref(superuser) && !s.cluster.Store.HasLevel(featurelevel.Confinement) {
+		admin.Warn(ctx, `user %.100q has no list, and does not start confined while a node runs an older release; give it rules with "lacewing ctl acl user set"`, c.ID)
+	}
 	return nil
 }
 

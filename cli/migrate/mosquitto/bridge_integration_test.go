@@ -60,13 +60,14 @@ func TestBridgeQueueHasTheStatedLimit(t *testing.T) {
 func TestUpgradeNamesBridgesThatNowDrop(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	s.write(files{"mosquitto.conf": "allow_anonymous true;connection hub;address " + testkit.Address(t) + ";cleansession true;topic # out 1;" +
+	s.write(files{"mosquitto.conf": "allow_anonymous true;connection hub;address " + testkit.Address(t) + ";cleansession true;topic a/# out 1;topic b/# out;" +
 		"connection feed;address " + testkit.Address(t) + ";cleansession true;topic # in 1"})
 	s.runNode()
 	testkit.Must(t, s.Stop())
 	testkit.WriteFile(t, filepath.Join(s.dir, "data", "format"), []byte("4\n"))
 	s.launch(testkit.Lacewing(t), "start")
 	testkit.Must(t, second(s.Match(&s.Output, "(bridge hub now follows .* drops all messages .*LACEWING_BRIDGE__HUB__DROP_OFFLINE=off)")))
+	testkit.Must(t, second(s.Match(&s.Output, "(bridge hub now forwards each message.* the QoS of its topic line)")))
 	testkit.Must(t, second(s.Match(&s.Output, "(Lacewing started)")))
 	equal(t, "names a bridge that only receives", strings.Contains(s.Output.String(), "bridge feed now follows"), false)
 }

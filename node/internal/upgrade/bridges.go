@@ -33,6 +33,10 @@ func adviseOnBridgeQueues(a Access) (all []string) {
 			all = append(all, fmt.Sprintf("bridge %s now follows its mosquitto.conf, and drops %s. Its present queue is still sent. To queue as before, set %s",
 				name, strings.Join(drops, ", and "), strings.Join(remedies, " and ")))
 		}
+		if origin, _ := a.Config.Origin("bridge." + name + ".forward_qos.1"); origin == config.OriginFile { // its topic lines differ in their QoS
+			all = append(all, fmt.Sprintf("bridge %s now forwards each message, also from its present queue, with at most the QoS of its topic line. "+
+				"A line without a QoS has QoS 0. To keep a higher one, state it in the line", name))
+		}
 	}
 	return all
 }

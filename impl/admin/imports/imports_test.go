@@ -1,12 +1,14 @@
 package imports
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/admintest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
@@ -167,4 +169,47 @@ func TestUserFileNeedsHashes(t *testing.T) {
 			t.Errorf("%q: got %v, want an error with the line", text, err)
 		}
 	}
+}
+
+func TestTakeoverKeepsASmallQueueBesideNewMessages(t *testing.T) {
+	const length = 100
+	c := admintest.New(t, "a")
+	zone := engine.DefaultZone()
+	zone.MaxQueueLen = length
+	testkit.Must(t, c.Engine.SetZone(engine.DefaultZoneName, zone))
+	_, err := New(c.Cluster, nil, t.TempDir()).TakeDatabase(t.Context(), &StartupData{Own: batchWithQueue(length, 1000)}, false)
+	testkit.Must(t, err)
+	_, err = c.Engine.Publish(&engine.Message{Topic: "t", QoS: 1})
+	testkit.Must(t, err)
+	if _, got, err := c.Engine.Waiting("device", 0, 0); got != length+1 {
+		t.Errorf("got %d queued messages, %v, want %d", got, err, length+1)
+	}
+}
+
+func TestShouldPageQueues(t *testing.T) {
+	large := batchWithQueue(100, 1<<20)
+	for _, tt := range []struct {
+		name                   string
+		batches                []*api.ImportBatch
+		queueLimit, storeLimit int64
+		want                   bool
+	}{
+		{"small", batchWithQueue(10, 1<<20), 0, 0, false},
+		{"many tiny messages", batchWithQueue(150_000, 1), 0, 0, true},
+		{"large", large, engine.DefaultQueueBytes, 0, true},
+		{"within the limits", large, 101 << 20, 1 << 30, true},
+		{"its topics exceed the queue's limit", large, 100 << 20, 0, false},
+		{"it reaches into the store's reserve", large, 0, 110 << 20, false},
+	} {
+		if got := shouldPageQueues(tt.batches, tt.queueLimit, tt.storeLimit); got != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
+
+func batchWithQueue(length, payloadSize int) []*api.ImportBatch {
+	queue := slices.Repeat([]api.ImportMessage{{Topic: "t", Qos: 1, Payload: make([]byte, payloadSize)}}, length)
+	return []*api.ImportBatch{{Sessions: []api.ImportSession{
+		{ClientId: "device", Subscriptions: []api.ImportSubscription{{Filter: "t", Qos: 1}}, Queue: queue},
+	}}}
 }

@@ -33,9 +33,10 @@ type intake struct {
 // takeOptions are for the imports that a node does by itself.
 type takeOptions struct {
 	userScope string // sets the receipts of users apart from those of other imports
-	// isTakeover says that the node admits no client until the import has succeeded. Queues then go to disk as they are added, and a lack
-	// of memory fails the whole batch, because another start can import it.
-	isTakeover bool
+	// isTakeover says that the node admits no client until the import has succeeded. A lack of memory then fails the whole
+	// batch, because another start can import it.
+	isTakeover  bool
+	pagesQueues bool // see shouldPageQueues
 }
 
 // take imports a batch and returns once it is on disk. volatile says that a restart deletes the retained messages, so

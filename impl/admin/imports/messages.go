@@ -113,7 +113,7 @@ func (b *batch) importSession(ctx context.Context, in api.ImportSession) (none e
 	if _, exists := b.engine.Session(in.ClientId); !exists && b.imported(id) && !b.receipts[id].expired(now) || in.Ends != nil && in.Ends.Before(now) {
 		return none, 0, errKept
 	}
-	s := engine.ImportedSession{ClientID: in.ClientId, Username: in.Username, Parts: map[string]engine.Parts{}, IsPaced: b.isTakeover}
+	s := engine.ImportedSession{ClientID: in.ClientId, Username: in.Username, Parts: map[string]engine.Parts{}, IsPaced: b.pagesQueues}
 	if in.Ends != nil {
 		s.Ends = *in.Ends
 	}

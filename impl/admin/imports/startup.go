@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -52,7 +53,11 @@ func (im *Service) TakeDatabase(ctx context.Context, s *StartupData, isReplaced 
 	if !admin.CatchUp(ctx, in.store.Sync) {
 		return nil, raftstore.ErrNoLeader
 	}
-	if err := im.takeAll(ctx, s.Own, takeOptions{isTakeover: true}, s.IsLossy, sum); err != nil || !s.isShared() || in.hasReceipt(databaseTaken) {
+	stats, _ := in.engine.StoreStats() // the import reports a store that fails
+	zone, _ := in.engine.Zone(engine.DefaultZoneName)
+	queueLimit := cmp.Or(zone.MaxQueueBytes64, int64(zone.MaxQueueBytes))
+	takeover := takeOptions{isTakeover: true, pagesQueues: shouldPageQueues(s.Own, queueLimit, stats.MaxBytes)}
+	if err := im.takeAll(ctx, s.Own, takeover, s.IsLossy, sum); err != nil || !s.isShared() || in.hasReceipt(databaseTaken) {
 		return sum, err
 	}
 	if s.Unreadable != nil && !isReplaced {
@@ -71,6 +76,35 @@ func (im *Service) TakeDatabase(ctx context.Context, s *StartupData, isReplaced 
 		return nil, err
 	}
 	return sum, in.store.AddReceipts(ctx, slices.Concat(databaseTaken[:], present[:], present[:]))
+}
+
+const (
+	// maxUnpagedTakeover is the memory up to which the queues of a takeover stay there. It does not follow the node's memory limit, because
+	// a start with more memory must continue a queue in the way that it was begun, or its order would change.
+	maxUnpagedTakeover = 32 << 20
+	// queuedMessageMemory is about what a queued message takes in memory beyond its size.
+	queuedMessageMemory = 256
+)
+
+// shouldPageQueues reports whether the queues of a takeover move to disk. Only there can a limit drop imported messages, so they stay
+// in memory if they are small, or if they already exceed a limit in bytes. A limit below 1 means none.
+func shouldPageQueues(batches []*api.ImportBatch, queueLimit, storeLimit int64) bool {
+	var total, messages int64
+	for _, b := range batches {
+		for _, s := range b.Sessions {
+			var size int64
+			for _, m := range s.Queue {
+				size += int64(len(m.Topic) + len(m.Payload) + len(m.Properties))
+			}
+			if queueLimit > 0 && size > queueLimit { // mosquitto counts only the payloads
+				return false
+			}
+			total, messages = total+size, messages+int64(len(s.Queue))
+		}
+	}
+	memory := total + messages*queuedMessageMemory
+	fitsIntoStore := storeLimit <= 0 || memory <= storeLimit/4*3 // the rest is about the store's reserve
+	return memory > maxUnpagedTakeover && fitsIntoStore
 }
 
 // TakeBootstrap imports the users of the bootstrap file. They follow the file until somebody changes or deletes them. Their receipts

@@ -520,7 +520,7 @@ const WideFiltersHint = "the rules allow only a part of this filter; to grant th
 func (x *subject) needsWideFilters(r permission.Request, answers permission.Answers) bool {
 	who := x.who
 	who.WideFilters = true
-	return !x.who.WideFilters && x.scrutiny.hidesTopics && x.policy.Parts(who, r, answers) != ""
+	return !x.who.WideFilters && x.scrutiny.hidesTopics && x.policy.HasParts(who, r, answers)
 }
 
 // needsWideFilters is subject.needsWideFilters for a filter of a SUBSCRIBE.

@@ -2,6 +2,7 @@ package permission
 
 import (
 	"iter"
+	"math"
 	"slices"
 	"strings"
 
@@ -64,8 +65,18 @@ func (p Parts) Union(other Parts) Parts {
 // Parts returns what the rules grant of a filter that [Policy.Decide] has denied, or "" if they grant nothing. It uses only answers
 // that the decision has needed.
 func (p *Policy) Parts(who Principal, r Request, answers Answers) Parts {
+	return NewParts(p.findParts(who, r, answers, math.MaxInt))
+}
+
+// HasParts reports whether [Policy.Parts] would grant anything. It stops at the first part, because each is compared with all deny rules.
+func (p *Policy) HasParts(who Principal, r Request, answers Answers) bool {
+	return len(p.findParts(who, r, answers, 1)) > 0
+}
+
+// findParts returns up to limit filters for [Policy.Parts].
+func (p *Policy) findParts(who Principal, r Request, answers Answers, limit int) []string {
 	if !who.WideFilters || !topic.HasWildcard(r.Name) {
-		return ""
+		return nil
 	}
 	qos := AnyQoS
 	if r.Options != 0 {
@@ -75,7 +86,7 @@ func (p *Policy) Parts(who Principal, r Request, answers Answers) Parts {
 	_, own, ok := l.scope.ForRules(l.client, r.Name)
 	prefix, isSuffix := strings.CutSuffix(r.Name, own)
 	if !ok || !isSuffix {
-		return ""
+		return nil
 	}
 	usable := l.countRulesForParts(own, qos)
 	var denials []TopicRule
@@ -107,9 +118,12 @@ func (p *Policy) Parts(who Principal, r Request, answers Answers) Parts {
 			if isAllowed && !slices.ContainsFunc(l.scope.Originals(prefix+part), deniesOriginal) {
 				parts = append(parts, prefix+part)
 			}
+			if len(parts) == limit {
+				return parts
+			}
 		}
 	}
-	return NewParts(parts)
+	return parts
 }
 
 // countRulesForParts returns the number of rules that can grant parts of a filter. They end at an entry whose rules are not known, because

@@ -2,6 +2,7 @@ package permission
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -125,5 +126,45 @@ func TestGrantNamesTheAnswerThatItLacks(t *testing.T) {
 	l := policyOf(rules{"#"}).List(Principal{Client: &ClientInfo{}}, table(nil))
 	if _, missing := l.Grant(Subscription{Name: "a/#", Filter: "a/#"}, table(nil)); l.IsComplete() || len(missing) != 1 || missing[0].Entry.Name != "table" {
 		t.Errorf("got %+v, want a question to the table", missing)
+	}
+}
+
+// countedRule is an allow rule that counts how often its filters are listed.
+type countedRule struct {
+	rule
+	listed *int
+}
+
+func (r countedRule) Filters(*ClientInfo) []string {
+	*r.listed++
+	return []string{string(r.rule)}
+}
+
+type countedRules struct {
+	rules
+	listed *int
+}
+
+func (l countedRules) AppendRules(all []TopicRule, _ *ClientInfo) []TopicRule {
+	for _, r := range l.rules {
+		all = append(all, countedRule{r, l.listed})
+	}
+	return all
+}
+
+// Each refused wildcard filter causes this call on an event loop, and a client may retry without end.
+func TestHasPartsStopsAtTheFirstPart(t *testing.T) {
+	var file rules
+	for i := range 1000 {
+		file = append(file, rule("site/"+strconv.Itoa(i)+"/#"))
+	}
+	listed := 0
+	p := &Policy{Entries: []Entry{{Name: "file", Rules: countedRules{file, &listed}}}, NoMatch: Deny, Scope: wholeBroker{}}
+	who := Principal{Client: &ClientInfo{}, WideFilters: true}
+	if got := p.HasParts(who, Request{Name: "#", Action: ActionSubscribe}, table{}); !got || listed != 1 {
+		t.Errorf("got %v after %d rules, want true after 1", got, listed)
+	}
+	if p.HasParts(who, Request{Name: "other/#", Action: ActionSubscribe}, table{}) {
+		t.Error("got a part of a filter that no rule overlaps")
 	}
 }

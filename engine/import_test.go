@@ -32,6 +32,12 @@ func TestImportSession(t *testing.T) {
 	if fmt.Sprint(got, w.e.PendingImports()) != "[0 0 0 2 3] [d]" {
 		t.Errorf("got %v, want each imported message once, and behind them as many others as the limit allows", got)
 	}
+	if info, _ := w.e.Session("d"); info.Expiry != 3600 {
+		t.Errorf("got the expiry interval %d, want 3600", info.Expiry)
+	}
+	if v, _ := w.e.VitalsOf("d"); !v.Since.IsZero() {
+		t.Errorf("got the time of disconnection %v, want none", v.Since)
+	}
 	w.pass(time.Hour + time.Second)
 	if w.e.PendingImports() != nil {
 		t.Error("the session outlasts its end")

@@ -308,6 +308,10 @@ func (s *Session) describe() SessionInfo {
 		info.Delivered += c.countDelivered()
 	}
 	info.Expiry, info.Persistent = reportedExpiry(st.expiry), st.expiry > 0
+	if st.hasOnlyDeadline() { // when its client left is unknown, so the interval counts from the import
+		lifetime := s.e.timeline.Time(st.expireAt).Sub(info.CreatedAt).Round(time.Second)
+		info.Expiry = uint32(min(max(lifetime/time.Second, 1), packet.SessionNeverExpires-1))
+	}
 	info.Inflight, info.QueueLen, info.QueueDropped, info.Enqueued = st.inflight, st.queued, st.dropped, st.enqueued
 	if access := s.access.Load(); access != nil {
 		info.QueueDropped += access.denied.Load()

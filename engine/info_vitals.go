@@ -132,7 +132,7 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 		v.Oldest = s.e.timeline.Time(oldest)
 	}
 	if c == nil {
-		if st.expireAt != 0 {
+		if st.expireAt != 0 && !st.hasOnlyDeadline() {
 			v.Since = s.e.timeline.Time(st.expireAt - int64(st.expiry)*int64(time.Second))
 		}
 		return

@@ -272,7 +272,7 @@ func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveS
 	if x.zone == nil || st.Zone == importedZone {
 		x.zone = e.storedZone(st.Zone)
 	}
-	if st.Expiry != packet.SessionNeverExpires {
+	if st.Expiry != packet.SessionNeverExpires || st.ExpireIn > 0 { // an imported session has a deadline but no interval
 		x.expireAt = b.now + cmp.Or(max(st.ExpireIn, 0), int64(st.Expiry)*int64(time.Second))
 	}
 	if st.Will != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
 // This file is the boundary of a session. Only the files that internal/boundary/session_test.go lists use Session.mu and what it guards.
@@ -87,6 +88,11 @@ type sessionStatus struct {
 	enqueued, dropped int64
 	deliveredEarlier  int64 // on earlier connections
 	proof             ownerProof
+}
+
+// hasOnlyDeadline reports whether the session has a deadline that follows from no expiry interval, as an imported one does.
+func (st sessionStatus) hasOnlyDeadline() bool {
+	return st.expiry == packet.SessionNeverExpires && st.expireAt != 0
 }
 
 func (s *Session) status() sessionStatus {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/clustertest"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/simcluster"
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -197,5 +199,26 @@ func TestDrainNamesRefusingNodes(t *testing.T) {
 			s, err := last.Status()
 			return err == nil && s.Drain != nil && s.Drain.Note != nil && want.MatchString(*s.Drain.Note)
 		})
+	})
+}
+
+func TestImportedSessionExpiresAfterADrain(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.StartUnreplicated(t, 3)
+		old := cl.Nodes[0]
+		_, err := old.Machine.Engine.Load().ImportSession(t.Context(), engine.ImportedSession{ClientID: "imported", Ends: time.Now().Add(time.Minute)})
+		testkit.Must(t, err)
+		hasSession := func(n *clustertest.Node) bool {
+			_, exists := n.Machine.Engine.Load().Session("imported")
+			return exists
+		}
+		old.MustCtl("cluster", "drain")
+		if !slices.ContainsFunc(cl.Others(old), hasSession) {
+			t.Fatal("the session has not moved")
+		}
+		time.Sleep(time.Minute + time.Second) // simulated
+		if slices.ContainsFunc(cl.Nodes, hasSession) {
+			t.Error("the session has outlasted its deadline")
+		}
 	})
 }

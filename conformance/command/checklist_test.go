@@ -50,7 +50,7 @@ func TestChecklistVerdicts(t *testing.T) {
 				s.ctl("acl", "import", s.write(rulesByID))
 				s.device.user = "fleet"
 			}},
-		{name: "everyone is a superuser", settings: byService + "/user auth.http.super_req=" + service.URL + "/super",
+		{name: "everyone is a superuser", settings: byService + "/user auth.http.super_req.answer=status auth.http.super_req=" + service.URL + "/super",
 			want: "topics=failed", misuse: controlsPump2(login{}), byHand: func(*site) { isServiceFixed.Store(true) }},
 		{name: "rule for a local proxy", rules: localRule + rulesByUser, settings: withTLS + "listener.tcp.external=off", device: login{useTLS: true},
 			want: "topics=failed", misuse: controlsPump2(login{useTLS: true})},

@@ -64,6 +64,16 @@ func reply(status int, body string) http.HandlerFunc {
 	}
 }
 
+func onlyForAnn(ann, others http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("username") == "ann" {
+			ann(w, r)
+		} else {
+			others(w, r)
+		}
+	}
+}
+
 func redirect(status int, to string) http.HandlerFunc {
 	return http.RedirectHandler(to, status).ServeHTTP
 }
@@ -221,12 +231,36 @@ func TestOnlyAClearYesGrantsByDefault(t *testing.T) {
 		t.Run(body, func(t *testing.T) {
 			s.set("/auth", reply(200, body))
 			wantLogin(t, b, want.client)
-			s.set("/super", reply(200, body))
+			s.set("/super", onlyForAnn(reply(200, body), reply(403, "")))
 			wantSuperuser(t, b, want.superuser)
 			s.set("/acl", reply(200, body))
 			wantTopic(t, b, want.client)
 		})
 	}
+}
+
+func TestYesForEverybodyMakesNoSuperuser(t *testing.T) {
+	t.Parallel()
+	s := newScript(t)
+	b, log := startLogged(t, systemNetwork(), s.settings()...)
+	for name, c := range map[string]struct {
+		others http.HandlerFunc
+		want   outcome
+	}{
+		"empty": {reply(200, ""), malformed}, "OK": {reply(200, "OK"), malformed}, "allow": {reply(200, `{"result":"allow"}`), malformed},
+		"403": {reply(403, ""), allow}, "ignore": {reply(200, "ignore"), allow}, "unclear": {reply(200, `{"code":401}`), allow},
+		"500": {reply(500, ""), allow}, "503": {reply(503, ""), failure},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s.set("/super", onlyForAnn(reply(200, ""), c.others))
+			wantSuperuser(t, b, c.want)
+		})
+	}
+	if want := "auth.http.super_req.answer = status"; !strings.Contains(log.String(), want) {
+		t.Errorf("got the log %q, want %q", log, want)
+	}
+	s.set("/super", reply(200, ""))
+	wantSuperuser(t, plugintest.Start(t, Descriptor(), s.settings("auth.http.super_req.answer=status")...), allow)
 }
 
 func TestUnclearResponseSuspendsASubscription(t *testing.T) {

@@ -2,11 +2,16 @@ package authhttp
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
 // This file decides whether a response is a clear yes, which answer = auto requires.
@@ -52,6 +57,22 @@ func (r *request) findDoubt(a response, b body) string {
 		return `the body has neither the field "result" nor "is_superuser"`
 	}
 	return ""
+}
+
+// checkRefusesOthers repeats a superuser request that has been answered with yes for a made-up client. A service for EMQ says yes with an
+// empty 200, and so does one that answers every path. Only the second answer tells them apart.
+func (r *request) checkRefusesOthers(ctx context.Context) error {
+	if !r.needsYes {
+		return nil
+	}
+	switch d, err := r.ask(ctx, backend.ProbeValues()); {
+	case errors.Is(err, errMalformed), errors.Is(err, statusError(http.StatusInternalServerError)):
+		return nil // a service may answer like that for a name that it does not know
+	case err != nil || d.Result != engine.Allow:
+		return err
+	}
+	return fmt.Errorf("%w: the HTTP service also calls a made-up client a superuser; let it refuse other clients with status 403, or set %[2]s to "+
+		"an empty value. Only if every client is meant to be a superuser, set %[2]s.answer = status", errMalformed, r.key)
 }
 
 // describeValue quotes only a short word, because a longer text could repeat the client's credentials.

@@ -175,10 +175,13 @@ func (a *authHTTP) Proof(string) (engine.Proof, bool) {
 	if a.super != nil {
 		proof.IsSuperuser = func(ctx context.Context, r *engine.ConnectRequest) (bool, error) {
 			d, err := a.super.ask(ctx, placeholder.OfLogin(r))
+			if d.Result == engine.Allow {
+				err = a.super.checkRefusesOthers(ctx)
+			}
 			if errors.Is(err, errMalformed) || (err != nil && a.super.isExample) { // as in a login
 				return false, nil
 			}
-			return d.Result == engine.Allow, err
+			return err == nil && d.Result == engine.Allow, err
 		}
 	}
 	return proof, true
@@ -224,13 +227,16 @@ func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 		return d
 	}
 	<-done
+	if super.Result == engine.Allow {
+		superErr = a.super.checkRefusesOthers(ctx)
+	}
 	switch {
 	case errors.Is(superErr, errMalformed), superErr != nil && a.super.isExample:
 		a.policy.SuperuserFailed(ctx, superErr)
 	case superErr != nil: // letting the client in would keep the failure as a denial for the whole connection
 		return a.policy.LoginFailed(ctx, r, fmt.Errorf("superuser request: %w", superErr))
 	}
-	d.Superuser = super.Result == engine.Allow
+	d.Superuser = superErr == nil && super.Result == engine.Allow
 	return d
 }
 

@@ -371,7 +371,7 @@ func BenchmarkLogin(b *testing.B) {
 		b.Run(takes.String(), func(b *testing.B) {
 			server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(takes) }))
 			defer server.Close()
-			k := plugintest.Start(b, Descriptor(), "auth.http.auth_req="+server.URL, "auth.http.super_req="+server.URL)
+			k := plugintest.Start(b, Descriptor(), "auth.http.auth_req="+server.URL, "auth.http.super_req="+server.URL, "auth.http.super_req.answer=status")
 			plugintest.Logins(b, k, "ann", "p")
 		})
 	}

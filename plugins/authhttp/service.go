@@ -131,8 +131,11 @@ func isFailure(status int) bool {
 	return status >= http.StatusInternalServerError || status == http.StatusProxyAuthRequired || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
 }
 
-func statusError(status int) error {
-	return errors.New(strings.TrimSpace(fmt.Sprintf("the HTTP service answered %d %s", status, http.StatusText(status))))
+// statusError is an HTTP status.
+type statusError int
+
+func (s statusError) Error() string {
+	return strings.TrimSpace(fmt.Sprintf("the HTTP service answered %d %s", int(s), http.StatusText(int(s))))
 }
 
 // watch checks until stop is called whether the servers of the requests accept connections. If a

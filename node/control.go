@@ -49,6 +49,8 @@ func (n controlled) Status() api.NodeStatus {
 	s.State = new(string(status.State))
 	if err := status.Check(gate.Ready); err != nil {
 		s.NotReady = new(err.Error())
+	} else if n.lacksQuorum() {
+		s.NoQuorum = new(true)
 	}
 	tasks := n.mgmt.services.Backups.DescribeProgress()
 	if n.cluster != nil {
@@ -61,6 +63,12 @@ func (n controlled) Status() api.NodeStatus {
 		s.Listeners = append(s.Listeners, api.OpenListener{Name: l.Name, Address: l.Address})
 	}
 	return s
+}
+
+// lacksQuorum reports a loss that readiness does not show: an unreplicated node stays ready, and a replicated one does so at first.
+func (n controlled) lacksQuorum() bool {
+	store := n.Store()
+	return n.Engine().IsHolding() || len(store.Members()) > 1 && !store.HasLeader()
 }
 
 // ACLFile implements control.Node.

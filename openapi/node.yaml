@@ -1606,6 +1606,7 @@ components:
         listeners: {type: array, items: {$ref: '#/components/schemas/OpenListener'}}
         state: {type: string, description: 'What the node may do: serving, tiebreaker, degraded, isolated, draining, closed, waiting or retired.'}
         not_ready: {type: string, description: 'Why the node is not ready for clients, and how far it is. Absent if it is ready.'}
+        no_quorum: {type: boolean, description: 'True if the node is ready for clients, but has no leader or cannot replicate its sessions.'}
         in_progress: {type: array, items: {type: string}, description: 'How far the long tasks are that the node knows of, such as an adoption, as one sentence each. Absent if there are none.'}
 
     StoreStatus:

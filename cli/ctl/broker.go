@@ -36,6 +36,9 @@ func (s *session) statusCommand() *cobra.Command {
 			if v.NotReady != nil {
 				fmt.Fprintf(cmd.OutOrStdout(), "It is not ready for clients: %s\n", *v.NotReady)
 			}
+			if v.NoQuorum != nil && *v.NoQuorum {
+				fmt.Fprintln(cmd.OutOrStdout(), "It has no quorum, and may delay or reject clients and changes; for the cause, run: lacewing ctl cluster status")
+			}
 			if v.InProgress != nil {
 				fmt.Fprintln(cmd.OutOrStdout(), strings.Join(*v.InProgress, "\n"))
 			}

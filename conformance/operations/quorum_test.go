@@ -45,6 +45,7 @@ func TestMetadataIsReadOnlyWithoutQuorum(t *testing.T) {
 			testkit.Eventually(t, "it accepts MQTT clients", func() bool { return left.Admits("c1") })
 		}
 		check()
+		left.WantCtl("no quorum", "status")
 		testkit.Eventually(t, "the lists show who is down", func() bool {
 			v3, err := left.Call("GET", "/api/v3/brokers/", nil)
 			if err != nil {

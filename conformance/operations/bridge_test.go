@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -95,6 +96,34 @@ func TestBridgeKeepsOrderWhenItsNodeLeaves(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRunningBridgeForgetsTheLostQuorum(t *testing.T) {
+	simcluster.RunBubble(t, "reconnect without a quorum", func(t *testing.T) {
+		const waits = "the cluster has no quorum"
+		cl := clustertest.Simulated.New(t, 4, "cluster.heartbeat=", "cluster.start_wait=10s", "cluster.replication.copies=1")
+		members, remote, _ := startWithRemoteBroker(t, cl)
+		cl.AwaitMembers(3, members...)
+		members[0].MustCtl("bridges", "add", "hub", "address="+remote.MQTT, "forwards=up/#", "client_id=plant", "reconnect_interval=1s")
+		members[0].AwaitCtl("running", "bridges", "list")
+		holder := members[slices.IndexFunc(members, func(n *clustertest.Node) bool { return n.HasLogged("this node now runs the bridge") })]
+		others := cl.Others(holder)[:2]
+		for _, n := range others {
+			cl.Kill(n)
+		}
+		holder.AwaitCtl("no quorum", "status")
+		remote.MustCtl("clients", "kick", "plant")
+		holder.AwaitCtl(waits, "bridges", "list")
+
+		cl.Start(others...)
+		testkit.Eventually(t, "the bridge runs without that error", func() bool {
+			out, err := holder.Ctl("bridges", "list")
+			return err == nil && strings.Contains(out, "running") && !strings.Contains(out, waits)
+		})
+		if out := holder.MustCtl("status"); strings.Contains(out, "no quorum") {
+			t.Errorf("got the status %q although the quorum is back", out)
+		}
+	})
 }
 
 // startWithRemoteBroker starts three nodes of cl as a cluster, and the fourth as a remote broker, at which recorder subscribes to up/#.

@@ -188,6 +188,12 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 		p.queueSettings, p.known, p.started, p.elsewhere = l.queueSettings, true, true, true
 	}
 	p.abandoned = synced && b.settings == nil && b.definition == "" && (!p.elsewhere || l.Node == "")
+	if b.plan.Load().abandoned && p.known { // a new bridge has the name of a deleted one
+		b.queue.ResetCounters()
+	}
+	if c := b.client.Load(); c == nil || c.isUp() { // the bridge no longer waits, and an election says nothing about its remote broker
+		b.queue.Forget(errNoQuorum)
+	}
 	b.declareDestination(p, synced)
 	before := b.plan.Swap(&p)
 	if p.known {

@@ -94,3 +94,25 @@ func TestMessageThatReturnsUnderAnotherNameIsNoEcho(t *testing.T) {
 	far.MustSend(bridgetest.Message("ping", "x", 1, 1))
 	here.want("answer", 1, "x")
 }
+
+func TestNewBridgeLacksTheErrorOfADeletedOne(t *testing.T) {
+	far, b := bridgetest.NewRemote(t), start(t)
+	bridges, err := b.Plugins.Bridging()
+	testkit.Must(t, err)
+	testkit.Must(t, bridges.PutBridge(t.Context(), "far", map[string]string{"address": far.Address, "proto_ver": "mqttv4"}))
+	far.Accept(packet.V311, packet.Connack{Code: packet.NotAuthorized})
+	b.await(plugins.StateAway)
+	if b.row().Error == "" {
+		t.Fatal("the refused bridge has no error")
+	}
+	testkit.Must(t, bridges.DeleteBridge(t.Context(), "far"))
+	bridges.SyncBridges(t.Context())
+
+	other := bridgetest.NewRemote(t)
+	testkit.Must(t, bridges.PutBridge(t.Context(), "far", map[string]string{"address": other.Address, "proto_ver": "mqttv4"}))
+	other.Accept(packet.V311, packet.Connack{})
+	b.await(plugins.StateRunning)
+	if got := b.row(); got.Error != "" || !got.ErrorAt.IsZero() {
+		t.Errorf("got the error %q from %v, want none", got.Error, got.ErrorAt)
+	}
+}

@@ -131,6 +131,15 @@ func (q *Queue) Failed(err error) {
 	q.err, q.errAt = err, time.Now()
 }
 
+// Forget clears the latest error if it matches target.
+func (q *Queue) Forget(target error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if errors.Is(q.err, target) {
+		q.err, q.errAt = nil, time.Time{}
+	}
+}
+
 // Drop counts n discarded messages. why must not contain secrets. Drop may be called from a hook.
 func (q *Queue) Drop(n int, why error) {
 	q.mu.Lock()

@@ -439,12 +439,12 @@ var (
 	})
 	CookieIsPath = declare("cookie_is_path", Definition{
 		Severity: Warning, Title: "The cookie is the path of a file",
-		Cause:  "This data directory has been used with the text `file://PATH` itself as its cookie, so the node keeps doing that.",
+		Cause:  "The node uses the text `file://PATH` itself as its cookie, and not the content of that file.",
 		Advice: "[Changing the cookie](../guides/maintenance.md#changing-the-cookie)",
 	})
 	CookieIsCut = declare("cookie_is_cut", Definition{
 		Severity: Warning, Title: "The cookie is only a part of the configured text",
-		Cause:  "This data directory has been used with only the part of the cookie before its `#`, so the node keeps doing that.",
+		Cause:  "The node uses only the part of the configured cookie before its `#`.",
 		Advice: "[Changing the cookie](../guides/maintenance.md#changing-the-cookie)",
 	})
 	AuthSettingsDiffer = declare("auth_settings_differ", Definition{

@@ -45,7 +45,7 @@ func (t Table) Keys() []config.Key {
 		},
 		{
 			Name: config.DormantUsersKey(t.Kind), Type: config.List, Plugin: t.Kind, Guards: config.Nothing, Unlisted: true,
-			Doc: "Configured names that do not load the plugin, in percent-encoding. An upgrade lists those that had no effect before it.",
+			Doc: "Configured names that do not load the plugin, in percent-encoding.",
 		},
 		backend.AnonymousKey(t.Kind, t.Prefix+".anonymous"),
 	}, t.policyKeys()...)

@@ -100,7 +100,7 @@ func TestNewBridgeLacksTheErrorOfADeletedOne(t *testing.T) {
 	bridges, err := b.Plugins.Bridging()
 	testkit.Must(t, err)
 	testkit.Must(t, bridges.PutBridge(t.Context(), "far", map[string]string{"address": far.Address, "proto_ver": "mqttv4"}))
-	far.Accept(packet.V311, packet.Connack{Code: packet.NotAuthorized})
+	far.Accept(packet.V311, packet.Connack{Code: packet.ServerUnavailable})
 	b.await(plugins.StateAway)
 	if b.row().Error == "" {
 		t.Fatal("the refused bridge has no error")

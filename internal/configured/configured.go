@@ -14,9 +14,9 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 )
 
 // A Credential is a name and a secret that the configuration states.
@@ -69,7 +69,7 @@ type Record struct {
 	path    string
 	cluster Cluster
 
-	mu sync.Mutex
+	mu longlock.Mutex // held while Apply writes to the metadata
 	// unshared has the stated names that the cluster may not know yet, by kind.
 	unshared map[string][]string
 	// verifiers has an entry for each kind and stated name. It is "" if the stored credential has never matched.

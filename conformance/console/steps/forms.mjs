@@ -8,9 +8,10 @@ export default async function ({ page, main, dialog, address, step, go, button, 
 		same(response.ok(), true, `${method} ${path}: ${text}`)
 		return text && JSON.parse(text)
 	}
-	async function save() {
+	async function save({ asksFirst = false } = {}) {
 		await page.evaluate(() => document.querySelector('.toast button')?.click())
 		await button('Save').click()
+		if (asksFirst) await answer('Save')
 		await see(/^(Saved|Changed)/, main.locator('.toast'))
 	}
 	const overrides = async (prefix) => Object.fromEntries((await api('GET', 'overrides')).items.filter(({ key }) => key.startsWith(prefix)).map(({ key, value }) => [key, value]))
@@ -110,8 +111,7 @@ export default async function ({ page, main, dialog, address, step, go, button, 
 		await field('message.publish: Topic filter').fill('')
 		await field('message.publish: Topic filter').pressSequentially('alarms/#, alarms/fire\nb, ')
 		await picture('web hook filters')
-		await button('Save').click()
-		await answer('Save') // the web hook will post more
+		await save({ asksFirst: true }) // the web hook will post more
 		same(Object.values(await overrides(rule)).map((text) => JSON.parse(text).topic), ['alarms/#', 'b'], 'filters with a covered one and a trailing comma')
 	})
 

@@ -67,8 +67,7 @@ func (n controlled) Status() api.NodeStatus {
 
 // lacksQuorum reports a loss that readiness does not show: an unreplicated node stays ready, and a replicated one does so at first.
 func (n controlled) lacksQuorum() bool {
-	store := n.Store()
-	return n.Engine().IsHolding() || len(store.Members()) > 1 && !store.HasLeader()
+	return n.Engine().IsHolding() || n.lacksLeader()
 }
 
 // ACLFile implements control.Node.

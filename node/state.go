@@ -150,7 +150,7 @@ const (
 func (n *Node) enforceState() {
 	changed := make(chan struct{}, 1)
 	// A member without a leader may lack new users, so it reports a failed login as a temporary error.
-	n.engine.SetLoginDoubt(func() bool { return !n.meta.HasLeader() && len(n.meta.Members()) > 1 })
+	n.engine.SetLoginDoubt(n.lacksLeader)
 	// This function must not block, so the goroutine below maintains the alarm and disconnects clients.
 	n.gate.Follow(func(s gate.Status) {
 		code := packet.Success
@@ -211,3 +211,6 @@ func (n *Node) watchRefusal(ctx context.Context) {
 		}
 	}
 }
+
+// lacksLeader reports whether the node is in a cluster whose metadata has no leader.
+func (n *Node) lacksLeader() bool { return !n.meta.HasLeader() && len(n.meta.Members()) > 1 }

@@ -134,7 +134,7 @@ func (s *Service) addCredential(ctx context.Context, c raftstore.Credential, sup
 	if s.cluster.Store.ConfinesNewUsers(ctx) && l != nil && l.IsDeleted() && !conv.Deref(superuser) {
 		admin.Warn(ctx, "user %.100q starts confined, because lists are in use: "+confinedAdvice, c.ID)
 	}
-	wouldBeConfined := CredentialKind(c.Kind) == ByUsername && s.cluster.Config().KeepsListsConfining() && s.cluster.Store.View().HasAccessLists()
+	wouldBeConfined := s.listsConfine(CredentialKind(c.Kind)) && s.cluster.Store.View().HasAccessLists()
 	if wouldBeConfined && l == nil && !conv.Deref(superuser) && !s.cluster.Store.HasLevel(featurelevel.Confinement) {
 		admin.Warn(ctx, `user %.100q has no list, and does not start confined while a node runs an older release; give it rules with "lacewing ctl acl user set"`, c.ID)
 	}
@@ -145,10 +145,15 @@ const confinedAdvice = `it may use only the topics that a rule allows; give it r
 
 // withNewUsersConfined returns the context for a write that may add users. Deleting a user and adding it again must not free it.
 func (s *Service) withNewUsersConfined(ctx context.Context, kind CredentialKind) context.Context {
-	if kind == ByUsername && s.cluster.Config().KeepsListsConfining() {
+	if s.listsConfine(kind) {
 		return raftstore.WithConfinement(ctx)
 	}
 	return ctx
+}
+
+// listsConfine reports whether the settings let access lists confine the new users of a kind.
+func (s *Service) listsConfine(kind CredentialKind) bool {
+	return kind == ByUsername && s.cluster.Config().KeepsListsConfining()
 }
 
 // changePassword stores c, and ends the user's logins unless its rights stay as they are and all logins had this password.

@@ -26,7 +26,7 @@ func checkHTTPAnswers(a Access) error {
 	}
 	return fmt.Errorf(`auth_http now grants access only for a clear yes: a 200 with an empty body, with ok, true or allow as its body or its "result", `+
 		`or with only the documented fields of a login. A body such as {"code":0} is now a failure. `+
-		"A service that calls even a made-up client a superuser now makes nobody one. "+
+		"If the superuser request also allows a made-up client, no client is a superuser. "+
 		"If your service answers with a clear yes, start the node once with --set %[1]s=auto; "+
 		"to take every other 200 for a yes as before, add %[1]s = status to the configuration", key)
 }

@@ -177,6 +177,11 @@ const AnyQoS = permission.AnyQoS
 // Any other error means that the server returned an error or an unusable response.
 var ErrUnreachable = backend.ErrUnreachable
 
+// ErrInvalidRules marks an error from a RuleSource whose server has returned rules that cannot be read and may deny. They have replaced
+// the client's earlier rules, so its deliveries wait until the source returns valid ones. After any other error, deliveries
+// follow the earlier rules.
+var ErrInvalidRules = backend.ErrInvalidRules
+
 // Unreachable returns an error with the text of err that matches both err and ErrUnreachable. It returns nil for nil.
 func Unreachable(err error) error {
 	if err == nil {

@@ -512,6 +512,7 @@ type changingBackend struct {
 	swappedRules
 	onFailure engine.Verdict
 	down      atomic.Bool
+	invalid   atomic.Bool
 	calls     atomic.Int32
 }
 
@@ -521,6 +522,9 @@ func (s *changingBackend) FetchRules(context.Context, *engine.ClientInfo) (engin
 	defer s.calls.Add(1)
 	if s.down.Load() {
 		return nil, engine.ErrUnreachable
+	}
+	if s.invalid.Load() {
+		return nil, engine.ErrInvalidRules
 	}
 	return s.Load(), nil
 }

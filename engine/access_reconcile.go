@@ -225,7 +225,7 @@ func (p *plan) reviewSuspended(u *subReview, f finding) {
 		if f.parts != "" || p.mayWidenOffline(f) {
 			u.toParts = f.parts
 		}
-	case f.allowed && f.isFinal():
+	case f.allowed && f.isFinal() && !f.invalid:
 		u.to, u.toParts, u.isAllowed = subActive, f.parts, true
 		p.polls = p.polls || f.parts != "" && f.usesSource
 		p.refreshAt = earliest(p.refreshAt, f.refreshAt)
@@ -260,7 +260,7 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 
 	// The sources may never have been asked about the originals of copies.
 	mayCopyDenied := demands.hasNewRules && f.missing && u.matchesCopies()
-	isUnproven := u.from == subProvisional || demands.provesLogin || mayCopyDenied
+	isUnproven := u.from == subProvisional || demands.provesLogin || mayCopyDenied || f.invalid
 	isInDoubt := !f.allowed && !isExcused && demands.asksAboutDenials
 	// No delivery of a topic outside the parts will start a refresh, so the sources of a wide filter are polled.
 	isPolled := f.allowed && f.usesSource && (f.parts != "" || u.isWide() && !f.isFinal())
@@ -273,7 +273,7 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 	switch {
 	case f.allowed || isExcused:
 		// Nothing is sent until the sources have confirmed this login, or have failed and left their last answers.
-		isUnconfirmed := f.question != nil || f.missing && !isExcused
+		isUnconfirmed := f.question != nil || f.invalid || f.missing && !isExcused
 		p.holds = p.holds || isUnproven && isUnconfirmed
 		if !isUnconfirmed {
 			u.to = subActive
@@ -306,7 +306,7 @@ func (p *plan) reviewEnded(deniedSince int64) {
 	p.policy.List(p.who, p.judge)
 	p.follow(p.found)
 	p.needConfirmed(p.found)
-	p.holds = p.holds || p.scrutiny.provesLogin && (p.found.question != nil || p.found.missing)
+	p.holds = p.holds || p.found.invalid || p.scrutiny.provesLogin && (p.found.question != nil || p.found.missing)
 }
 
 // spareAllowedTopics finds the messages in memory that the client has only through a suspended subscription, but whose own topic is

@@ -154,26 +154,29 @@ func TestLoginSparesOnlyTheSameUsersSubscriptionsFromAnAPI(t *testing.T) {
 // backendKinds runs f with a scene whose phone has also subscribed to news, which only a backend allows.
 func backendKinds(t *testing.T, f func(*testing.T, *resumeScene, *changingBackend), prepare ...func(*engine.Engine)) {
 	for _, kind := range []string{"database", "service"} {
-		t.Run(kind, func(t *testing.T) {
-			testkit.Bubble(t, func(t *testing.T) {
-				backend := &changingBackend{onFailure: engine.Deny}
-				backend.Store(parseRules(t, allowNews))
-				x := newResumeScene(t, append(prepare, func(e *engine.Engine) {
-					if kind == "service" {
-						e.AddTopicSource("backend", 0, backend)
-					} else {
-						e.AddRuleSource("backend", 0, backend)
-					}
-				})...)
-				t.Cleanup(func() {
-					x.close()
-					time.Sleep(time.Minute)
-				})
-				x.phone.subscribe("news", 1)
-				f(t, x, backend)
-			})
-		})
+		t.Run(kind, func(t *testing.T) { withBackend(t, kind, f, prepare...) })
 	}
+}
+
+// withBackend is backendKinds for one kind.
+func withBackend(t *testing.T, kind string, f func(*testing.T, *resumeScene, *changingBackend), prepare ...func(*engine.Engine)) {
+	testkit.Bubble(t, func(t *testing.T) {
+		backend := &changingBackend{onFailure: engine.Deny}
+		backend.Store(parseRules(t, allowNews))
+		x := newResumeScene(t, append(prepare, func(e *engine.Engine) {
+			if kind == "service" {
+				e.AddTopicSource("backend", 0, backend)
+			} else {
+				e.AddRuleSource("backend", 0, backend)
+			}
+		})...)
+		t.Cleanup(func() {
+			x.close()
+			time.Sleep(time.Minute)
+		})
+		x.phone.subscribe("news", 1)
+		f(t, x, backend)
+	})
 }
 
 const allowNews = `{allow, all, subscribe, ["news"]}.`
@@ -332,6 +335,56 @@ func TestLastAnswersApplyOnlyToTheSameQuery(t *testing.T) {
 				x.want("[news]")
 			})
 		})
+	}
+}
+
+func TestDeliveriesWaitWhileTheRulesOfABackendAreInvalid(t *testing.T) {
+	discoveries := map[string]func(*resumeScene){
+		"expired answer": func(x *resumeScene) {
+			x.elapse(time.Minute)
+			x.want("[]") // the marker starts the refresh, and does not wait for it
+		},
+		"cleared cache": func(x *resumeScene) { x.nodes[x.home].e.RefreshAccess() },
+		"new login": func(x *resumeScene) {
+			x.phone.giveUp()
+			x.login("7")
+		},
+	}
+	sequels := map[string]func(*resumeScene, *changingBackend){
+		"nothing": func(*resumeScene, *changingBackend) {},
+		"outage":  func(_ *resumeScene, backend *changingBackend) { backend.down.Store(true) },
+		"outage and a new login": func(x *resumeScene, backend *changingBackend) {
+			backend.down.Store(true)
+			x.phone.giveUp()
+			x.login("7")
+		},
+	}
+	for discovery, discover := range discoveries {
+		for sequel, follow := range sequels {
+			for corrected, want := range map[string]string{allowNews: "[news marker]", "": "[marker]"} {
+				t.Run(fmt.Sprintf("%s, then %s, gets %s", discovery, sequel, want), func(t *testing.T) {
+					withBackend(t, "database", func(t *testing.T, x *resumeScene, backend *changingBackend) {
+						backend.invalid.Store(true)
+						discover(x)
+						x.elapse(time.Second)
+						follow(x, backend)
+						x.send("news")
+						x.elapse(2 * engine.BacklogWait)
+						if x.phone.work(); len(x.phone.got) > 0 {
+							t.Fatalf("got %q under rules that cannot be read", x.phone.got)
+						}
+						backend.Store(parseRules(t, corrected))
+						backend.invalid.Store(false)
+						backend.down.Store(false)
+						x.send("marker")
+						x.elapse(2 * engine.BacklogWait) // a denied message blocks the marker for a while
+						if x.phone.work(); fmt.Sprint(x.phone.got) != want {
+							t.Errorf("got %s after the correction, want %s", x.phone.got, want)
+						}
+					})
+				})
+			}
+		}
 	}
 }
 

@@ -138,6 +138,7 @@ type finding struct {
 	usesSource bool
 	missing    bool            // a source has no answer
 	skipped    bool            // a source has no answer, and fails open
+	invalid    bool            // a source has replaced its answer with rules that cannot be read
 	failed     bool            // an answer is missing or outdated, and its source has failed
 	question   *backend.Lookup // the first query that would replace a missing or outdated answer, or nil
 	refreshAt  int64           // the instant at which the first of the answers expires, or 0
@@ -215,6 +216,7 @@ func (j *judge) Answer(entry *permission.Entry, c *ClientInfo, r permission.Requ
 	f := &j.found
 	f.usesSource, f.refreshAt = true, earliest(f.refreshAt, expiry)
 	f.missing, f.skipped = f.missing || isMissing, f.skipped || state == backend.Skipped
+	f.invalid = f.invalid || state == backend.Invalid
 	switch isValid := state == backend.Current && j.now < expiry && at >= j.newerThan; {
 	case isValid:
 	case j.unreachable[sourceOf(entry.Source)]:

@@ -46,7 +46,7 @@ func (a *authMongo) FetchRules(ctx context.Context, c *engine.ClientInfo) (engin
 		}
 	}
 	if documents > backend.MaxRules {
-		return nil, fmt.Errorf("the client has more than %d documents with access rules", backend.MaxRules)
+		return nil, backend.InvalidRules(fmt.Errorf("the client has more than %d documents with access rules", backend.MaxRules))
 	}
 	return rules.Finish(a.nomatch, documents > 0)
 }

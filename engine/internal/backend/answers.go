@@ -2,6 +2,7 @@ package backend
 
 import (
 	"cmp"
+	"errors"
 	"math"
 	"slices"
 
@@ -31,6 +32,7 @@ type answer struct {
 	at      int64              // the instant of its arrival; 0 if it is known to be outdated
 	until   int64              // the instant until which packets may use it
 	skipped bool               // the source has failed open, and has never answered
+	invalid bool               // the source has since returned ErrInvalidRules
 	current bool               // the current packet has waited for it, and uses it even if it has expired
 }
 
@@ -122,6 +124,7 @@ type State uint8
 const (
 	Missing State = iota // there is none
 	Skipped              // the source has failed open, and has never answered
+	Invalid              // the source has replaced it with rules that cannot be read
 	Cleared              // it is from before the answers were cleared, or from an earlier login
 	Current              // it is good until it expires
 )
@@ -136,6 +139,8 @@ func (c *Cache) Inspect(entry *permission.Entry, r permission.Request) (last per
 		a := cmp.Or(h.find(s, key), h.find(s, permission.Request{}))
 		switch {
 		case a == nil:
+		case a.invalid:
+			last, state = a.Answer, Invalid
 		case a.skipped:
 			last, state = a.Answer, Skipped
 		case a.source != s || a.at == 0:
@@ -160,6 +165,7 @@ func (c *Cache) NewLookup(entry *permission.Entry, client *permission.ClientInfo
 // Renew keeps the result of an attempt that no packet has waited for. A failure leaves the connection's packets alone, which have their
 // own retries.
 func (c *Cache) Renew(q *Lookup, r Result) {
+	c.noteInvalid(q.Source, r.Err)
 	isSkipped := q.Source.failsOpen(r.Err)
 	if r.Err != nil && !isSkipped {
 		return
@@ -177,6 +183,19 @@ func (c *Cache) Renew(q *Lookup, r Result) {
 		x.clearDecisions() // they may contradict the new answer
 	}
 	x.keep(a)
+}
+
+// noteInvalid marks the last list of s if err says that s no longer has those rules. The mark lasts until s returns a new list.
+func (c *Cache) noteInvalid(s *Source, err error) {
+	if !errors.Is(err, ErrInvalidRules) {
+		return
+	}
+	c.ifAnswered(func(h *answers) {
+		if list := h.find(s, permission.Request{}); list != nil {
+			list.invalid = true
+			list.withdraw()
+		}
+	})
 }
 
 // Inherit gives c the answers in from that its client would have asked for with the same values. They apply only if their source fails.

@@ -36,6 +36,8 @@ func NextBackoff(last time.Duration) time.Duration { return min(max(2*last, minB
 var (
 	// ErrUnreachable matches the error of a server that could not be reached or did not respond.
 	ErrUnreachable = errors.New("server unreachable")
+	// ErrInvalidRules matches the error of a server that has returned a list of rules that cannot be used.
+	ErrInvalidRules = errors.New("invalid access rules")
 	// ErrTimedOut is the result of an attempt that has exceeded Host.Timeout. It matches ErrUnreachable.
 	ErrTimedOut = fmt.Errorf("%w: %w", ErrUnreachable, authpool.ErrTimeout)
 	// ErrNotAttempted means that the auth pool was overloaded or the source was removed. Clients can cause an overload, so this error
@@ -119,6 +121,7 @@ func (c *Cache) Record(q *Lookup, r Result) (retries, isSkipped bool) {
 		return false, false
 	}
 	if r.Err != nil {
+		c.noteInvalid(s, r.Err)
 		return c.recordFailure(q, r.Err)
 	}
 	a := q.newAnswer(r)

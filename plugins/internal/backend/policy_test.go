@@ -133,5 +133,8 @@ func TestRuleListFailsOnlyIfADenyMayBeLost(t *testing.T) {
 		} else if err == nil && (rules == nil || rules.Authorize(c, engine.ActionPublish, "other") != engine.Deny) {
 			t.Errorf("%s: the client is not limited to its own topics", name)
 		}
+		if tt.fails && !errors.Is(source{policy: p}.classify(t.Context(), err), engine.ErrInvalidRules) {
+			t.Errorf("%s: the engine does not learn that the earlier rules have ended", name)
+		}
 	}
 }

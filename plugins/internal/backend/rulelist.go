@@ -87,7 +87,14 @@ func (l *RuleList) countEntry() {
 // any entry, even a skipped one, counts as known.
 func (l *RuleList) Finish(nomatch Nomatch, known bool) (engine.Authorizer, error) {
 	if l.err != nil {
-		return nil, l.err
+		return nil, InvalidRules(l.err)
 	}
 	return nomatch.Close(&l.rules, known || l.entries > 0), nil
 }
+
+// InvalidRules returns an error with the text of err that matches [engine.ErrInvalidRules].
+func InvalidRules(err error) error { return invalidRules{err} }
+
+type invalidRules struct{ error }
+
+func (invalidRules) Is(target error) bool { return target == engine.ErrInvalidRules }

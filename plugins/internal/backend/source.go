@@ -89,12 +89,16 @@ func (e ClientFault) Error() string {
 	return "a value of the client does not fit the type of its column: " + e.Err.Error()
 }
 
-// classify returns the error for the engine, which logs and counts it: without secrets, and marked if it is an outage.
+// classify returns the error for the engine, which logs and counts it: without secrets, and marked if it is an outage or
+// concerns invalid rules.
 func (s source) classify(ctx context.Context, err error) error {
 	shown := errors.New(s.policy.env.Config.Hide(err.Error()))
 	_, isClientFault := errors.AsType[ClientFault](err)
 	switch {
 	case abandoned(ctx), isClientFault:
+	case errors.Is(err, engine.ErrInvalidRules):
+		s.policy.count(rulesFailure, err)
+		return InvalidRules(shown)
 	case s.server.isOutage(ctx, err):
 		if s.server != nil && s.server.Err() == nil {
 			s.server.Recheck()

@@ -125,10 +125,11 @@ func (c *Config) KeptValues() []Value {
 	return c.valuesWhere(func(e entry) bool { return e.isKept })
 }
 
-// StatedKeys returns the keys of a plugin that the operator has set in the file, a variable or a flag.
+// StatedKeys returns the keys of a plugin that the operator has set in the file, a variable or a flag. It omits those that the node
+// reads at its start, even without the plugin.
 func (c *Config) StatedKeys(plugin string) (names []string) {
 	isStated := func(e entry) bool {
-		return e.key.Plugin == plugin && e.origin < OriginCluster && !e.isKept && !e.isTranslated
+		return e.key.Plugin == plugin && e.origin < OriginCluster && !e.isKept && !e.isTranslated && !e.key.AtStart
 	}
 	for _, v := range c.valuesWhere(isStated) {
 		names = append(names, v.Key)
@@ -206,11 +207,20 @@ func (c *Config) resolve(tg target) entry {
 // they only edit single lines of the file in the image.
 func (c *Config) pluginConfigured(k *Key) bool {
 	for _, e := range c.set {
-		if e.key.Plugin == k.Plugin && !e.isKept && !e.key.KeepsSamples && !e.fromImageVariable() {
+		if e.configures(k.Plugin) && !e.key.KeepsSamples {
 			return true
 		}
 	}
 	return false
+}
+
+func (e entry) configures(plugin string) bool {
+	return e.key.Plugin == plugin && !e.isKept && !e.fromImageVariable()
+}
+
+// SampleKeepers returns the values that would turn off the samples of a plugin, were it not for [Key.KeepsSamples].
+func (c *Config) SampleKeepers(plugin string) []Value {
+	return c.valuesWhere(func(e entry) bool { return e.configures(plugin) && e.key.KeepsSamples })
 }
 
 // release returns the EMQ release whose defaults apply, or Own.

@@ -192,6 +192,13 @@ func TestBroughtAlong(t *testing.T) {
 	}
 }
 
+func TestStatedKeysOmitWhatTheNodeReads(t *testing.T) {
+	c := load(t, config.LoadOptions{Set: []string{"dashboard.default_user.password=p4ssw0rd", "dashboard.login_timeout=1h"}})
+	if got := c.StatedKeys("dashboard"); !slices.Equal(got, []string{"dashboard.login_timeout"}) {
+		t.Errorf("got %v, want only the timeout", got)
+	}
+}
+
 func TestSecret(t *testing.T) {
 	const pw = "p4ssw0rd"
 	c := load(t, config.LoadOptions{Set: []string{"dashboard.default_user.password=" + pw}})

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -38,9 +39,16 @@ func checkClientCerts(a Access) (err error) {
 		if !isDemand || strings.HasPrefix(listener, "auth.") || a.isOff(listener) {
 			continue
 		}
-		if fault := a.Config.CheckClientCerts(listener); fault != nil {
-			err = errors.Join(err, fmt.Errorf("a demand for client certificates must now be complete: %w", fault))
+		fault := a.Config.CheckClientCerts(listener)
+		if fault == nil {
+			continue
 		}
+		for _, key := range []string{v.Key, listener + ".verify"} {
+			if origin, _ := a.Config.Origin(key); origin >= config.OriginCluster {
+				fault = fmt.Errorf("%w; %s was set at runtime, so change it with \"lacewing ctl config\" in the earlier release", fault, key)
+			}
+		}
+		err = errors.Join(err, fmt.Errorf("a demand for client certificates must now be complete: %w", fault))
 	}
 	return err
 }
@@ -119,6 +127,36 @@ func checkDefaultRulesQueries(a Access) (err error) {
 		}
 	}
 	return err
+}
+
+// checkReturningSamples concerns a plugin whose sample queries were off only because of a key that now leaves them on. The sample for
+// superusers would grant rights.
+func checkReturningSamples(a Access) (err error) {
+	for _, plugin := range a.Plugins {
+		keepers := slices.DeleteFunc(a.Config.SampleKeepers(plugin), a.mayBeNewAnswer)
+		var samples []string
+		for _, v := range a.Config.Values() {
+			if v.Row.Plugin == plugin && v.Row.IsSample() && v.Origin == config.OriginDefault && v.Text != "" {
+				samples = append(samples, v.Key+" = "+v.Text)
+			}
+		}
+		if len(keepers) > 0 && len(samples) > 0 {
+			err = errors.Join(err, fmt.Errorf("%s alone no longer turns off the sample queries of %s, so these defaults would apply: %s. "+
+				"To keep them all off, give one of these queries an empty value in the configuration", keepers[0].Key, plugin, strings.Join(samples, "; ")))
+		}
+	}
+	return err
+}
+
+// mayBeNewAnswer reports whether the operator may have added v since the earlier release last ran, to answer another question.
+func (a Access) mayBeNewAnswer(v config.Value) bool {
+	for _, file := range []string{"restrictions", "restrictions.variables"} {
+		var recorded config.Restrictions
+		if text, _ := a.read(file); json.Unmarshal([]byte(text), &recorded) == nil && recorded.Values[v.Key] != "" {
+			return false
+		}
+	}
+	return slices.Contains([]string{"auto", "per_client", "status", v.Row.Default}, v.Text)
 }
 
 // checkAnonymousUsernames concerns devices that have no password, and get their rights from the username that they send.

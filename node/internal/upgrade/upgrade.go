@@ -50,6 +50,7 @@ var steps = []struct {
 	{name: "ask about the answers of an HTTP service", check: ifBefore013(checkHTTPAnswers)},
 	{name: "ask about void demands for certificates", check: ifBefore013(checkClientCerts)},
 	{name: "ask about default queries for rules", check: ifBefore013(checkDefaultRulesQueries)},
+	{name: "ask about sample queries that would return", check: ifBefore013(checkReturningSamples)},
 	{name: "ask about the usernames of anonymous clients", check: ifBefore013(checkAnonymousUsernames)},
 	{name: "ask about the zone internal", check: ifBefore013(checkInternalZone)},
 	{name: "ask about the sample secret of tokens", check: ifBefore013(checkSampleSecret)},

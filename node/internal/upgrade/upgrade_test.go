@@ -150,3 +150,43 @@ func TestUnverifiedUsernamesNeedAChoice(t *testing.T) {
 		}
 	}
 }
+
+func TestReturningSamplesNeedAChoice(t *testing.T) {
+	keys := []config.Key{
+		{Name: "auth.redis.auth_cmd", Type: config.String, Default: "GET %u", Sole: true, Plugin: "auth_redis", Doc: "A command."},
+		{Name: "auth.redis.super_cmd", Type: config.String, Default: "GET super:%u", Sole: true, Plugin: "auth_redis", Doc: "A command."},
+		{Name: "auth.redis.acl_nomatch", Type: config.String, Default: "deny", KeepsSamples: true, Plugin: "auth_redis", Doc: "A policy."},
+	}
+	const login, nomatch = "EMQX_AUTH__REDIS__AUTH_CMD=%u ", "LACEWING_AUTH__REDIS__ACL_NOMATCH="
+	for name, c := range map[string]struct {
+		variables        string
+		isRecorded, asks bool
+	}{
+		"samples that were on":     {login, false, false},
+		"a new answer":             {login + nomatch + "deny", false, false},
+		"the same value as before": {login + nomatch + "deny", true, true},
+		"no question's answer":     {login + nomatch + "allow", false, true},
+		"a variable of the image":  {login + "EMQX_AUTH__REDIS__ACL_NOMATCH=deny", true, false},
+		"answered":                 {login + nomatch + "deny LACEWING_AUTH__REDIS__SUPER_CMD=", true, false},
+	} {
+		a := Access{Path: t.TempDir(), Config: load(t, c.variables, keys...), Plugins: []string{"auth_redis"}}
+		if c.isRecorded {
+			testkit.WriteFile(t, filepath.Join(a.Path, "restrictions.variables"), []byte(`{"Values":{"auth.redis.acl_nomatch":"deny"}}`))
+		}
+		if err := checkReturningSamples(a); (err != nil) != c.asks || c.asks && !strings.Contains(err.Error(), "auth.redis.super_cmd = GET super:%u") {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestVoidDemandForCertificatesNamesItsRuntimeValue(t *testing.T) {
+	const key = "listener.ssl.external.fail_if_no_peer_cert"
+	stated := load(t, "LACEWING_LISTENER__SSL__EXTERNAL__FAIL_IF_NO_PEER_CERT=on")
+	changed, err := load(t, "").With(config.Overrides{Cluster: texts{key: "on"}})
+	testkit.Must(t, err)
+	for cfg, want := range map[*config.Config]bool{stated: false, changed: true} {
+		if err := checkClientCerts(Access{Config: cfg}); err == nil || strings.Contains(err.Error(), key+" was set at runtime") != want {
+			t.Errorf("set at runtime %t: got %v", want, err)
+		}
+	}
+}

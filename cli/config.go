@@ -58,6 +58,9 @@ Exit codes: 0 valid; 2 invalid command line; 3 invalid configuration, ACL file o
 			if err := s.takeFile(cmd, args); err != nil {
 				return err
 			}
+			if s.file == "" && s.deployment == nil && mosquitto.IsInImage() { // the image's command has the node's flags
+				s.file = mosquitto.ImageFile
+			}
 			if err := s.detectMosquitto(true); err != nil {
 				return err
 			}

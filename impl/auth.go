@@ -31,10 +31,11 @@ func origin(r *http.Request) netip.Addr {
 func (s *Server) passwordOrigin(r *http.Request) netip.Addr {
 	page, hasPage := r.Header["Origin"]
 	namesLocalHost := isLocalURL("//"+r.Host) && (!hasPage || isLocalURL(page[0]))
-	if !namesLocalHost && !s.o.Config().HasOriginalDefaults() {
+	caller := origin(r)
+	if caller.IsLoopback() && !namesLocalHost && !s.o.Config().HasOriginalDefaults() {
 		return netip.Addr{}
 	}
-	return origin(r)
+	return caller
 }
 
 func isLocalURL(text string) bool {

@@ -177,7 +177,7 @@ func TestImage(t *testing.T) {
 		c := e.start(t, "first", "-v first:/data IMAGE")
 		c.awaitLog("default password.*" + passwordVar + ".*docker exec CONTAINER lacewing ctl admins passwd admin")
 		c.wantLogin("public", `"code":"default_password".*lacewing ctl admins passwd admin`)
-		c.awaitLog("default password rejected")
+		c.awaitLog(`default password rejected.* peer=172\.17\.0\.2`)
 		c.stop()
 
 		c = e.start(t, "first", "-v first:/data -e "+passwordVar+"=configured IMAGE")
@@ -284,6 +284,7 @@ func TestMosquittoImage(t *testing.T) {
 
 	c := run("IMAGE")
 	mustMatch(t, shell(c, ids+"mosquitto_sub -h 127.0.0.1 -t '$SYS/#' -C 1 -W 60"), `Uid:(\s1883){4}\nGid:(\s1883){4}\nGroups:\s1883\s*\n`)
+	mustMatch(t, shell(c, "lacewing config check"), "/mosquitto/config/mosquitto.conf is valid")
 	if c.command("outside", c.name, "mosquitto_pub", "-h", "172.17.0.2", "-t", "t", "-n").Run() == nil {
 		t.Error("a remote client can connect without a configuration")
 	}

@@ -277,7 +277,7 @@ func (w Target) Config() (*config.Config, error) {
 // mosquittoFile returns the mosquitto.conf that the node runs, or "". In the image that replaces mosquitto's, the node has changed its
 // user, so findNodeOfContainer cannot see its files.
 func (w Target) mosquittoFile() string {
-	if link, _ := os.Readlink("/usr/sbin/mosquitto"); w.File == "" && node.IsInImage() && filepath.Base(link) == "lacewing" {
+	if w.File == "" && mosquitto.IsInImage() {
 		return mosquitto.ImageFile
 	}
 	if mosquitto.IsConf(w.File) {

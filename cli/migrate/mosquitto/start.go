@@ -27,6 +27,12 @@ const (
 	imageVolume  = "/mosquitto/data"
 )
 
+// IsInImage reports whether the process runs in the image that replaces mosquitto's.
+func IsInImage() bool {
+	link, _ := os.Readlink("/usr/sbin/mosquitto")
+	return node.IsInImage() && filepath.Base(link) == "lacewing"
+}
+
 // dataSubdir is the node's data directory below persistence_location.
 const dataSubdir = "lacewing"
 

@@ -86,7 +86,9 @@ func dialLayer(addr netip.AddrPort, opts transportOptions) (fd int, l *layer, er
 	l = &layer{wire: &wire{Conn: nc}, ws: opts.ws, plain: make([]byte, 16<<10)}
 	var c net.Conn = l.wire
 	if opts.tls {
-		l.tls = tls.Client(l.wire, &tls.Config{InsecureSkipVerify: true, ServerName: addr.Addr().String()})
+		// The curves are fixed, because a machine that prefers P-384 makes a handshake of OpenSSL five times as expensive.
+		curves := []tls.CurveID{tls.X25519MLKEM768, tls.X25519}
+		l.tls = tls.Client(l.wire, &tls.Config{InsecureSkipVerify: true, ServerName: addr.Addr().String(), CurvePreferences: curves})
 		if err := l.tls.Handshake(); err != nil {
 			return -1, nil, fmt.Errorf("TLS handshake: %w", err)
 		}

@@ -162,8 +162,8 @@ func (c *Cache) NewLookup(entry *permission.Entry, client *permission.ClientInfo
 	return q
 }
 
-// Renew keeps the result of an attempt that no packet has waited for. A failure leaves the connection's packets alone, which have their
-// own retries.
+// Renew keeps the result of an attempt that no packet has waited for. The connection's packets have their own retries, so a failure
+// affects them only if it is ErrInvalidRules.
 func (c *Cache) Renew(q *Lookup, r Result) {
 	c.noteInvalid(q.Source, r.Err)
 	isSkipped := q.Source.failsOpen(r.Err)

@@ -101,7 +101,7 @@ func TestFirstStartAsksBeforeItDropsMessages(t *testing.T) {
 			}
 			_, err := u.start() // the choice is needed once
 			testkit.Must(t, err)
-			u.wantFormat("5")
+			u.wantFormat("6")
 		})
 	}
 }

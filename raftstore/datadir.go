@@ -28,8 +28,8 @@ import (
 //	raft/       log, votes and snapshots
 //
 // All formats have the same layout. The number rises so that earlier releases, which would misread the content, refuse the directory,
-// and so that an upgrade can tell which release has served it. Release 0.12.0 writes 4.
-const dirFormat = 5
+// and so that an upgrade can tell which release has served it. Release 0.12.0 writes 4, and 0.13.0 writes 5.
+const dirFormat = 6
 
 // initialFormat is the format of a directory until [Store.UpgradeFormat] raises it. Every release opens it.
 const initialFormat = 1

@@ -454,7 +454,7 @@ func TestDirectory(t *testing.T) {
 		want    error
 		text    string
 	}{
-		{"newer format", func(t *testing.T, dir string) { write(t, dir, "format", "6\n") }, ErrNewer, "format 6"},
+		{"newer format", func(t *testing.T, dir string) { write(t, dir, "format", "7\n") }, ErrNewer, "format 7"},
 		{"no format", func(t *testing.T, dir string) { write(t, dir, "format", "hello") }, nil, "does not contain a format version"},
 		{"short key", func(t *testing.T, dir string) { write(t, dir, "seal.key", "x") }, nil, "does not contain a key"},
 		{"a file in the way", func(t *testing.T, dir string) { write(t, dir, "raft", "x") }, nil, "raft"},

@@ -1,13 +1,15 @@
 // Package upgrade converts what earlier releases have left in a data directory or in the metadata into ordinary data. It is the only
 // code that asks which release has created or served a directory.
 //
+// The upgrade is one table of steps. Each step names the release that it precedes, and is in that release's file: before_0_13.go has
+// what a directory of 0.12.0 or an earlier release needs. Directory.lastRelease tells which release last wrote a directory, and
+// so decides which steps are due. A directory can skip releases, so no step is ever deleted.
+//
 // A step exists only where today's default could open a node, lose data or split a cluster. Each step can be repeated. A
 // step that runs before the checks have passed writes only what earlier releases ignore, so that they still run after a refused start.
 //
-// To add a question, write a func(Access) error, and add it to steps as check: ifBefore013(...). It returns nil unless the node is affected
-// and the operator has not answered, which is usually by stating a key. Its error says what changes, and names the setting for each
-// answer. One run of "lacewing config check" and a refused start both report all open questions. The first start that passes raises the
-// directory's format, so no question is asked again.
+// One run of "lacewing config check" and a refused start both report all open questions. The first start that passes raises the
+// directory's format, so no question is asked again. docs/contributing.md says how to add a step.
 package upgrade
 
 import (
@@ -17,54 +19,31 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// steps are in the order in which they run. Each has one function, whose field says when it runs.
-var steps = []struct {
-	name     string
-	settings func(Directory) (key, value string)    // before the metadata opens; "" stores nothing
-	cookie   func(Directory) string                 // likewise
+// steps is the table of all steps. Those of one kind run in this order, which replaces guessable secrets first.
+var steps = slices.Concat(before0_10, before0_9, before0_8, before0_11, before0_12, before0_13, before0_14)
+
+// A step has one function, whose field says when it runs.
+type step struct {
+	precedes         release // the first release whose data does not need the step
+	name             string
+	needsOwnDefaults bool // skips a node that has the defaults of EMQ or EMQX
+
+	// These run only if the directory predates the release. A tiebreaker serves no clients, so it gets no question and no advice.
+	settings func(Directory) (key, value string) // before the metadata opens, unless SettingsFile is intact; "" stores nothing
+	check    func(Access) error                  // before the store opens; an error is a question, which prevents the start
+	advise   func(Access) []string               // before the store opens
+	keep     func(*config.Config, string) string // likewise, for each unset key of a running authentication plugin; "" stores nothing
+
+	// These always run, and recognize the old data themselves, because a cluster or a backup can bring it into any directory.
+	cookie   func(Directory) string                 // before the metadata opens
 	metadata func(context.Context, *Metadata) error // at a start, a join and a restore, once the cluster has a leader
-	check    func(Access) error                     // before the store opens
-	advise   func(Access) []string                  // likewise
-	keep     func(*config.Config, string) string    // likewise, for each unset key of a running authentication plugin; "" stores nothing
-}{
-	{name: "keep the emulated release", settings: keepEmulatedRelease},
-	{name: "keep ignoring the settings of EMQX 5", settings: keepIgnoringEMQX5},
-	{name: "keep a cookie that was misread", cookie: findMisreadCookie},
-	{name: "replace a misread admin password", metadata: replaceAdminPassword},
-	{name: "replace a misread API secret", metadata: replaceAPISecret},
-	{name: "replace misread device passwords", metadata: replaceDevicePasswords},
-	{name: "mark inherited settings", metadata: markInherited},
-	{name: "ask about topics that no rule matches", check: ifDefaultsWereOpen(checkUnmatchedTopics)},
-	{name: "ask about unverified usernames", check: ifDefaultsWereOpen(checkUnverifiedUsernames)},
-	{name: "ask about clients without rows", check: checkClientsWithoutRows},
-	{name: "ask for subjects in their present spelling", check: ifBefore013(checkEarlierSubjects)},
-	{name: "ask about the subjects of a mosquitto.conf", check: ifBefore013(checkMosquittoSubjects)},
-	{name: "ask about the options of a mosquitto.conf", check: ifBefore013(checkReassignedOptions)},
-	{name: "ask about the listeners of a mosquitto.conf", check: ifBefore013(checkNarrowedListeners)},
-	{name: "ask about the answers of an HTTP service", check: ifBefore013(checkHTTPAnswers)},
-	{name: "ask about void demands for certificates", check: ifBefore013(checkClientCerts)},
-	{name: "ask about default queries for rules", check: ifBefore013(checkDefaultRulesQueries)},
-	{name: "ask about sample queries that would return", check: ifBefore013(checkReturningSamples)},
-	{name: "ask about the usernames of anonymous clients", check: ifBefore013(checkAnonymousUsernames)},
-	{name: "ask about the zone internal", check: ifBefore013(checkInternalZone)},
-	{name: "ask about the sample secret of tokens", check: ifBefore013(checkSampleSecret)},
-	{name: "ask about the default admin password", check: ifBefore013(checkDefaultPassword)},
-	{name: "ask what a script's failure does", check: ifBefore013(checkScripts)},
-	{name: "keep refusing clients without a username", keep: keepRefusingWithoutUsername},
-	{name: "keep ignoring the names of servers", keep: keepIgnoringHostNames},
-	{name: "keep accepting any audience", keep: keepAcceptingAudiences},
-	{name: "advise on anonymous clients", advise: ifDefaultsWereOpen(adviseOnAnonymousClients)},
-	{name: "advise on sessions", advise: ifDefaultsWereOpen(adviseOnSessions)},
-	{name: "advise on login servers", advise: ifDefaultsWereOpen(adviseOnLoginServers)},
-	{name: "advise on clients without rows", advise: adviseOnClientsWithoutRows},
-	{name: "advise on subjects in the earlier spelling", advise: ifBefore013(adviseOnEarlierSubjects)},
-	{name: "advise on the queues of bridges", advise: ifBefore013(adviseOnBridgeQueues)},
 }
 
 // SettingsFile, in the data directory, has the settings that the steps have stored. They apply unless the operator sets their keys.
@@ -78,18 +57,25 @@ type Directory struct {
 	HasEMQX5Input bool
 }
 
+// findDueSteps returns the steps that concern the directory and its configuration.
+func (d Directory) findDueSteps() []step {
+	age := d.lastRelease()
+	return slices.DeleteFunc(slices.Clone(steps), func(s step) bool {
+		return !age.predates(s.precedes) || s.needsOwnDefaults && d.Config.HasOriginalDefaults()
+	})
+}
+
 // Settings returns the stored settings, or else those that the steps derive. It is nil if no step concerns the directory.
 func (d Directory) Settings() (settings map[string]string) {
 	if text, _ := d.read(SettingsFile); json.Unmarshal([]byte(text), &settings) == nil { // the steps replace a damaged file
 		return settings
 	}
-	if !d.predatesTranslation() { // every release that a step concerns is that old
-		return nil
-	}
-	settings = map[string]string{}
-	for _, s := range steps {
+	for _, s := range d.findDueSteps() {
 		if s.settings == nil {
 			continue
+		}
+		if settings == nil {
+			settings = map[string]string{}
 		}
 		if key, value := s.settings(d); key != "" {
 			settings[key] = value

@@ -1,9 +1,11 @@
 package upgrade
 
 import (
+	"errors"
 	"log/slog"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,30 +64,45 @@ func TestSettingsOfADirectory(t *testing.T) {
 	}
 }
 
-func TestQuestionsConcernOnlyDirectoriesOfEarlierReleases(t *testing.T) {
-	const stamp = "94406bf95e2f9c92/auto/17 0\n"
-	for name, c := range map[string]struct {
-		files     texts
-		variables string
-		asks      bool
-	}{
-		"a new directory":            {},
-		"an interrupted first start": {files: texts{"format": "1\n", "created": "0.13.0\n", "translates": ""}},
-		"0.1.0":                      {files: texts{"format": "1\n"}, asks: true},
-		"0.11.0":                     {files: texts{"format": "3\n", "translates": "", "access-stamp": stamp}, asks: true},
-		"0.12.0":                     {files: texts{"format": "4\n", "translates": "", "access-stamp": stamp, CredentialsFile: ""}, asks: true},
-		"0.12.0 without its stamp":   {files: texts{"format": "4\n", "translates": ""}, asks: true},
-		"a tiebreaker of 0.12.0":     {files: texts{"format": "4\n", "translates": ""}, variables: "LACEWING_CLUSTER__ROLE=tiebreaker"},
-		"a lost format file":         {files: texts{"node_id": "n", "translates": "", "access-stamp": stamp}, asks: true},
-		"this release":               {files: texts{"format": "5\n", "translates": "", "access-stamp": stamp}},
-		"upgraded from 0.1.0":        {files: texts{"format": "5\n", "access-stamp": stamp}},
+func TestStepsRunOnlyBeforeTheirRelease(t *testing.T) {
+	defer func(all []step) { steps = all }(steps)
+	steps = nil
+	add := func(r release, name string, needsOwnDefaults bool) {
+		steps = append(steps, step{precedes: r, needsOwnDefaults: needsOwnDefaults,
+			check:  func(Access) error { return errors.New(name) },
+			advise: func(Access) []string { return []string{name} },
+		})
+	}
+	add(v0_11, "11", true)
+	add(v0_12, "12", false)
+	add(v0_13, "13", false)
+	add(v0_14, "14", false)
+	for name, c := range map[string]struct{ format, stamp, variables, want string }{
+		"0.10.0":                 {format: "1", stamp: openStamp, want: "11 12 13 14"},
+		"the defaults of EMQX":   {format: "1", stamp: openStamp, variables: "LACEWING_COMPAT__EMQX5_CONFIG=on", want: "12 13 14"},
+		"a tiebreaker":           {format: "1", stamp: openStamp, variables: "LACEWING_CLUSTER__ROLE=tiebreaker"},
+		"0.11.0":                 {format: "1", stamp: closedStamp, want: "12 13 14"},
+		"0.12.0":                 {format: "4", stamp: closedStamp, want: "13 14"},
+		"0.13.0":                 {format: "5", stamp: closedStamp, want: "14"},
+		"0.14.0":                 {format: "6", stamp: closedStamp},
+		"an interrupted upgrade": {format: "6", stamp: openStamp, want: "11"},
 	} {
-		a := Access{Path: t.TempDir(), Config: load(t, c.variables)}
-		for file, text := range c.files {
-			testkit.WriteFile(t, filepath.Join(a.Path, file), []byte(text))
+		a := Access{Path: writeDirectory(t, texts{"format": c.format, "access-stamp": c.stamp, "translates": ""}), Config: load(t, c.variables)}
+		var questions []string
+		if err := a.Check(); err != nil {
+			questions = strings.Fields(err.Error())
 		}
-		if got := ifBefore013(func(Access) bool { return true })(a); got != c.asks {
-			t.Errorf("%s: asks is %t, want %t", name, got, c.asks)
+		if want := strings.Fields(c.want); !slices.Equal(questions, want) || !slices.Equal(a.Advice(), want) {
+			t.Errorf("%s: got the questions %v and the advice %v, want %v", name, questions, a.Advice(), want)
+		}
+	}
+}
+
+// A step without a release would never be due.
+func TestEachStepNamesItsRelease(t *testing.T) {
+	for _, s := range steps {
+		if s.precedes < v0_8 || s.precedes > current {
+			t.Errorf("the step %q precedes the unknown release %d", s.name, s.precedes)
 		}
 	}
 }

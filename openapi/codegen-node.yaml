@@ -8,6 +8,6 @@ generate:
   client: true
   embedded-spec: true
 output-options:
-  user-templates: {inline.tmpl: openapi/spec.tmpl}
+  user-templates: {inline.tmpl: openapi/spec.tmpl, client-with-responses.tmpl: openapi/empty.tmpl}
   nullable-type: true
   client-type-name: APIClient

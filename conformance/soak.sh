@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the long versions of the fault-injection suites, and the mutation tests that show that they can fail.
-# Usage: soak.sh [durability] [cluster] [simulation] [losses] [paging] [backup] [migration] [bridge] [rules]. The LACEWING_* variables below override the sizes.
+# Usage: soak.sh [durability] [cluster] [simulation] [losses] [failover] [paging] [backup] [migration] [bridge] [rules]. The LACEWING_* variables below override the sizes.
 # LACEWING_SOAK_BUSY busy loops run alongside, to expose guarantees that hold only on an idle machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -47,6 +47,12 @@ losses() {
 		go test -tags integration -v -count=1 -timeout=4h -run '^Test(NodeLoss|TwoOfFive|LossIsDetected|TwoOfThreeServe)$' ./conformance/cluster | quiet
 }
 
+# Two node losses during a broadcast to 100,000 devices, at the lowest memory limit for which the cluster reports no shortage.
+failover() {
+	LACEWING_FAILOVER_DEVICES=${LACEWING_FAILOVER_DEVICES:-100000} \
+		go test -tags integration -v -count=1 -timeout=3h -run '^TestFailoverFitsTheMemoryLimit$' ./conformance/processes | quiet
+}
+
 # The node losses, the backups and the MQTT conformance tests on nodes that move even short queues to disk.
 paging() {
 	local -x LACEWING_STORE__QUEUE_MEMORY=256KB # with much less, consumers read too little ahead to catch up with the load
@@ -75,5 +81,5 @@ rules() {
 	LACEWING_RULE_ROWS=${LACEWING_RULE_ROWS:-100000} go test -tags integration -v -count=1 -timeout=1h -run '^TestExactlyOnce$' ./plugins/rules | quiet
 }
 
-[ $# -gt 0 ] || set -- durability cluster simulation losses paging backup migration bridge rules
+[ $# -gt 0 ] || set -- durability cluster simulation losses failover paging backup migration bridge rules
 for suite in "$@"; do "$suite"; done

@@ -132,11 +132,11 @@ func (e *Engine) WillMemory() int64 {
 }
 
 // memoryPerSubscriber is about the memory that a burst of broadcasts takes for each subscriber: the records of up to 14 small pages and a
-// few full ones, the tail of its queue, and the writer's copy of that tail. The part failover-three of clusterbench checks it.
+// few full ones, the tail of its queue, and the writer's copy of that tail. The suite failover of conformance/soak.sh checks it.
 const memoryPerSubscriber = 4608
 
-// memoryPerBurst is what it takes besides, whatever the size of the fleet: the buffers for page files and for the journal's copies. The part
-// failover-five checks it.
+// memoryPerBurst is what it takes besides, whatever the size of the fleet: the buffers for page files and for the journal's copies. That
+// suite checks it with five nodes and a smaller fleet.
 const memoryPerBurst = 16 << 20
 
 // BroadcastMemory estimates how many more bytes the queues take during a burst to the filter that has the most subscribers.

@@ -62,17 +62,10 @@ var duplicates atomic.Int64
 
 // receiveBroadcast receives and acknowledges the messages of publishBroadcast in order, and a number of commands for the device.
 func (c *mqtt) receiveBroadcast(device int, sizes []int, commands int) error {
-	return c.continueBroadcast(device, sizes, commands, new(int))
-}
-
-var errWrongMessage = errors.New("wrong message")
-
-// continueBroadcast is receiveBroadcast for a device that has already received some messages. It updates their number.
-func (c *mqtt) continueBroadcast(device int, sizes []int, commands int, received *int) error {
 	c.r = bufio.NewReader(c.r) // a larger buffer
 	c.SetDeadline(time.Now().Add(fleetTimeout))
 	var acks []byte
-	for next := *received; next < len(sizes) || commands > 0; *received = next {
+	for next := 0; next < len(sizes) || commands > 0; {
 		if c.r.Buffered() == 0 && len(acks) > 0 {
 			if _, err := c.Write(acks); err != nil {
 				return wrapDevice(deviceID(device), err)
@@ -94,7 +87,7 @@ func (c *mqtt) continueBroadcast(device int, sizes []int, commands int, received
 		case topic == deviceTopic(device) && commands > 0:
 			commands--
 		default:
-			return fmt.Errorf("%s: %w: got %.4x on %s, want message %d", deviceID(device), errWrongMessage, payload, topic, next)
+			return fmt.Errorf("%s: got %.4x on %s, want message %d", deviceID(device), payload, topic, next)
 		}
 		acks = append(acks, byte(packet.TypePuback)<<4, 2, rest[0], rest[1])
 	}

@@ -49,7 +49,7 @@ type bench struct {
 	fleetDir, profileDir string
 	traits               *traits
 	storm                *stormOptions
-	failover             *failoverOptions
+	pair                 *pairOptions
 	fleetRows            []fleetRow
 }
 
@@ -62,7 +62,7 @@ type part struct {
 // hasDevices reports whether the named part connects a fleet of devices from this process.
 func hasDevices(part string) bool {
 	family, _, _ := strings.Cut(part, "-")
-	return slices.Contains([]string{"fleet", "broadcast", "failover", "pair"}, family)
+	return slices.Contains([]string{"fleet", "broadcast", "pair"}, family)
 }
 
 // numbersFlag defines a flag with a list of numbers.
@@ -88,20 +88,20 @@ func main() {
 	queueGB := flag.Float64("queue-gb", 20, "size in the parts long-queue and long-stream, in GB")
 	parts := flag.String("parts", "compare", "comma-separated parts to run")
 	program := flag.String("program", "", "`path` of the Lacewing binary (default: build it from this source tree)")
-	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the fleet and election parts and the parts compare, idle, quiet, queue-rates and stream-rates")
+	baseline := flag.String("baseline", "", "`path` of another Lacewing binary, for the fleet parts and the parts compare, idle, quiet, queue-rates and stream-rates")
 	rabbitMQ := flag.String("rabbitmq", "", "`path` of rabbitmq-server, for the parts compare, queue-rates and stream-rates")
 	nats := flag.String("nats", "", "`path` of nats-server, for the parts compare, idle, queue-rates and stream-rates")
 	mosquitto := flag.String("mosquitto", "", "`path` of mosquitto, for the parts idle, quiet, fleet-storm, fleet-singles, broadcast-connected and broadcast-return")
 	flashMQ := flag.String("flashmq", "", "`path` of FlashMQ, for the parts broadcast-connected and broadcast-return")
-	scale := flag.Float64("scale", 1, "`factor` for the number of devices in the parts whose names begin with broadcast-, failover- or pair-")
-	idleTime := flag.Duration("idle", 30*time.Second, "length of each round in the parts idle, quiet and elect-idle, and keep-alive interval in the part connected")
+	scale := flag.Float64("scale", 1, "`factor` for the number of devices in the parts whose names begin with broadcast- or pair-")
+	idleTime := flag.Duration("idle", 30*time.Second, "length of each round in the parts idle and quiet, and keep-alive interval in the part connected")
 	payload := flag.Int("payload", 64, "payload size in the part durable, in bytes")
 	devices := flag.Int("devices", 100_000, "number of devices in the fleet parts and in the part connected")
 	fleetDir := flag.String("fleet", "", "`directory` in which the fleet parts store the enrolled nodes, and find them in later runs")
 	profileDir := flag.String("profile", "", "`directory` in which the fleet parts save the nodes' logs, heap profiles, and CPU profiles of -seconds")
 	publishers := numbersFlag("publishers", "publishers in the part durable", 1, 64, 1024)
 	rates := numbersFlag("rates", "messages per second in the part fleet-singles", 300, 1000, 3000)
-	traits, storm, failover := traitFlags(), stormFlags(), failoverFlags()
+	traits, storm, pair := traitFlags(), stormFlags(), pairFlags()
 	flag.Parse()
 	if slices.ContainsFunc(strings.Split(*parts, ","), hasDevices) {
 		debug.SetGCPercent(800) // the devices should leave the CPUs to the nodes
@@ -112,7 +112,7 @@ func main() {
 	b.program, b.baseline, b.rabbitMQ, b.nats, b.mosquitto = *program, *baseline, *rabbitMQ, *nats, *mosquitto
 	b.publishers, b.rates, b.payload, b.idleTime = *publishers, *rates, *payload, *idleTime
 	b.devices, b.fleetDir, b.profileDir = *devices, *fleetDir, *profileDir
-	b.traits, b.storm, b.failover = traits, storm, failover
+	b.traits, b.storm, b.pair = traits, storm, pair
 	b.flashMQ = *flashMQ
 	b.scale = *scale
 	if err := b.run(*dir, strings.Split(*parts, ",")); err != nil {
@@ -134,7 +134,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		b.fleetPart("fleet-storm", (*fleet).measureStorm), b.fleetPart("fleet-outage", (*fleet).measureOutage),
 		b.fleetPart("fleet-singles", (*fleet).measureSingles), b.fleetPart("fleet-hurried", (*fleet).measureHurried),
 	}
-	all = slices.Concat(all, b.broadcastParts(), b.failoverParts(), b.pairParts(), b.electionParts())
+	all = slices.Concat(all, b.broadcastParts(), b.pairParts())
 	for _, p := range parts {
 		if !slices.ContainsFunc(all, func(a part) bool { return a.name == p }) {
 			return fmt.Errorf("-parts: unknown part %q", p)
@@ -160,9 +160,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	}
 	b.mqload = filepath.Join(b.work, "mqload")
 	builds := map[string]string{}
-	if slices.ContainsFunc(parts, func(p string) bool {
-		return p != "connected" && p != "quiet" && !hasDevices(p) && !strings.HasPrefix(p, "elect-")
-	}) {
+	if slices.ContainsFunc(parts, func(p string) bool { return p != "connected" && p != "quiet" && !hasDevices(p) }) {
 		builds[b.mqload] = "./tools/mqload"
 	}
 	if b.program == "" && !slices.Equal(parts, []string{"connected"}) {

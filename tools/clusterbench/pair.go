@@ -4,13 +4,18 @@ package main
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // This file measures two servers and a third node that has no clients.
@@ -22,24 +27,38 @@ const (
 	probeDevices = 16
 )
 
+// pairOptions are the flags of these parts.
+type pairOptions struct {
+	limitMB    int64
+	thirdRoles []string
+}
+
+func pairFlags() *pairOptions {
+	o := &pairOptions{thirdRoles: []string{"server", "tiebreaker"}}
+	flag.Func("third", "comma-separated `roles` of the third node in the parts whose names begin with pair- (default server,tiebreaker)", func(list string) error {
+		o.thirdRoles = strings.Split(list, ",")
+		return nil
+	})
+	flag.Int64Var(&o.limitMB, "limit", 0, "memory limit in `MB` for the third node of a pair (default: none)")
+	return o
+}
+
 // pair is a cluster whose last node has no listeners for clients.
 type pair struct {
-	*failover
+	*fleet
+	*pairOptions
 	role    string // the third node's cluster.role
 	servers []*node
 	third   *node
+	watches map[*node]*testkit.MemoryWatch
 }
 
 func (b *bench) pairParts() []part {
 	each := func(name string, situation func(*pair) error) part {
-		return b.failoverPart(name, func(f *failover) error {
-			for _, role := range f.thirdRoles {
-				clear(f.watches)
-				p := &pair{failover: f, role: role}
-				if err := p.prepareNodes(); err != nil {
-					return err
-				}
-				if err := f.discard(situation(p)); err != nil {
+		return b.fleetPart(name, func(f *fleet) error {
+			for _, role := range b.pair.thirdRoles {
+				p := &pair{fleet: f, pairOptions: b.pair, role: role, watches: map[*node]*testkit.MemoryWatch{}}
+				if err := f.discard(p.runWithNewNodes(situation)); err != nil {
 					return fmt.Errorf("with a %s as the third node: %w", role, err)
 				}
 			}
@@ -49,7 +68,7 @@ func (b *bench) pairParts() []part {
 	return []part{each("pair-loss", (*pair).measureLosses), each("pair-distance", (*pair).measureDistance), each("pair-memory", (*pair).measureMemory)}
 }
 
-func (p *pair) prepareNodes() (err error) {
+func (p *pair) runWithNewNodes(situation func(*pair) error) (err error) {
 	if p.nodes, err = p.newNodes(3); err != nil {
 		return err
 	}
@@ -59,7 +78,7 @@ func (p *pair) prepareNodes() (err error) {
 	if p.limitMB > 0 {
 		p.third.Settings["node.memory_limit"] = fmt.Sprint(p.limitMB, "MB")
 	}
-	return nil
+	return situation(p)
 }
 
 func (p *pair) recordThird(name string, value float64) {
@@ -68,7 +87,7 @@ func (p *pair) recordThird(name string, value float64) {
 
 // startWatched starts the nodes, and kills the third one if it exceeds -limit.
 func (p *pair) startWatched() error {
-	if err := p.startLimited(p.nodes[:2]...); err != nil {
+	if err := p.startServers(p.servers...); err != nil {
 		return err
 	}
 	if err := p.start(p.third); err != nil {
@@ -76,6 +95,27 @@ func (p *pair) startWatched() error {
 	}
 	p.watches[p.third] = p.third.Process.WatchMemory(p.limitMB << 20)
 	return p.awaitCopies(p.nodes)
+}
+
+// startServers starts servers, and follows their peak memory.
+func (p *pair) startServers(servers ...*node) error {
+	if err := p.start(servers...); err != nil {
+		return err
+	}
+	for _, n := range servers {
+		p.watches[n] = n.Process.WatchMemory(0)
+	}
+	return nil
+}
+
+// awaitRetirement waits until the home of the lost node has been emptied, or the third node has been killed.
+func (p *pair) awaitRetirement(lost, through *node) error {
+	_, err := p.wait("the adoption is finished", fleetTimeout, time.Now(), func() bool {
+		s, err := through.status()
+		isOwn := func(h api.Home) bool { return h.Owner == lost.Name }
+		return p.watches[p.third].Killed() || err == nil && s.Replication != nil && !slices.ContainsFunc(s.Replication.Homes, isOwn)
+	})
+	return err
 }
 
 // measureLosses kills each server in turn, and starts it again when its sessions have moved. All devices are offline, and have a queued message.
@@ -98,7 +138,7 @@ func (p *pair) measureLosses() error {
 	var serverPeak int64
 	for k, lost := range p.servers {
 		serverPeak = max(serverPeak, p.watches[lost].Peak())
-		if err := p.loseServer(k); p.countKilled() > 0 {
+		if err := p.loseServer(k); p.watches[p.third].Killed() {
 			p.recordThird("it exceeds its limit", 1)
 			return nil
 		} else if err != nil {
@@ -133,7 +173,7 @@ func (p *pair) loseServer(k int) error {
 		return err
 	}
 	p.recordThird(fmt.Sprintf("loss %d: all sessions have moved after (s)", k+1), time.Since(begin).Seconds())
-	if err := p.startLimited(lost); err != nil {
+	if err := p.startServers(lost); err != nil {
 		return err
 	}
 	if err := p.await("the server is back", p.nodes, func() error { return lost.Get("/readyz", nil) }); err != nil {
@@ -259,4 +299,18 @@ func (p *pair) measureMemory() error {
 	}
 	p.recordThird("its peak memory (MB)", float64(p.watches[p.third].Peak()>>20))
 	return p.profile(p.nodes[2:])()
+}
+
+// memoryUsed returns the memory of a node after a garbage collection.
+func memoryUsed(n *node) (int64, error) {
+	var vm api.VM
+	err := errors.Join(n.Request("POST", "/api/node/vm/gc", nil, nil), n.Get("/api/node/vm", &vm))
+	return int64(vm.Memory.Used), err
+}
+
+// startWithSlowSyncs starts a node under strace, which delays each of its syncs.
+func (b *bench) startWithSlowSyncs(delay time.Duration, n *node) error {
+	inject := fmt.Sprint("inject=fsync,fdatasync:delay_enter=", delay.Microseconds())
+	args := []string{"-D", "-f", "--seccomp-bpf", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e", inject, n.Program}
+	return n.launch(exec.CommandContext(b.ctx, "strace", append(args, n.Command().Args[1:]...)...))
 }

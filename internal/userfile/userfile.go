@@ -5,6 +5,7 @@ package userfile
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -80,6 +81,9 @@ func Parse(data []byte, kind Kind, o Options) *File {
 		return f
 	case bytes.HasPrefix(data, []byte("\x1f\x8b")):
 		f.Fail(1, "the file is compressed with gzip; decompress it first")
+		return f
+	case bytes.HasPrefix(bytes.TrimSpace(data), []byte(`"`)) && json.Valid(data): // as generated clients send a body of the type string
+		f.Fail(1, "the whole file is one quoted JSON string; send its text as the request body, without encoding it as JSON")
 		return f
 	}
 	text := strings.TrimRight(strings.TrimLeft(textfile.Decode(data), "\ufeff"), "\x1a")

@@ -53,6 +53,8 @@ var rejected = []struct{ file, want string }{
 	{"", "1 the file has no header"},
 	{"a,hunter2\n", "1 the file has no header"},
 	{"a:$7$101$c2FsdA==$aGFzaA==\n", "1 the file has no header line, and looks like a password file of mosquitto"},
+	{`"username,password\na,hunter2\n"`, "1 the whole file is one quoted JSON string"},
+	{` "[{\"username\": \"a\", \"password\": \"hunter2\"}]"` + "\n", "1 the whole file is one quoted JSON string"},
 	{"clientid,password\na,hunter2\n", "1 the file has no header line with the columns username"},
 	{"PK\x03\x04", "1 the file is a workbook"},
 	{"username,password\n,\n", "1 the file contains no users"},

@@ -3,6 +3,18 @@
 // A reverse proxy may serve the node below a path.
 const prefix = new URL("..", location.href).pathname.slice(0, -1);
 
+const listOperations = (doc) => Object.values(doc.paths).flatMap(Object.values);
+
+// Adds the roles to each summary, where the list shows them and the filter finds them.
+function showRoles(doc) {
+  for (const operation of listOperations(doc)) {
+    const role = operation["x-required-role"];
+    if (!role) continue;
+    const roles = [role, ...(operation["x-also-allowed"] ?? [])].join(" or ");
+    operation.summary += role === "none" ? " (no login)" : ` (role: ${roles})`;
+  }
+}
+
 // Offers only the credentials that the page can use, and marks the operations that need a listener that it cannot call.
 function fitToListener(doc, accepted) {
   const schemes = doc.components.securitySchemes;
@@ -16,7 +28,7 @@ function fitToListener(doc, accepted) {
     Object.values(schemes).forEach((scheme) => (scheme.description += ` ${note}`));
   }
   doc.security = doc.security.filter(isAccepted);
-  for (const operation of Object.values(doc.paths).flatMap(Object.values)) {
+  for (const operation of listOperations(doc)) {
     const needsOtherCredentials = operation.security?.length > 0 && !operation.security.some(isAccepted);
     const isLogin = operation.tags?.includes("Login") && refused.includes("login");
     const isDashboardOnly = operation["x-lacewing-listeners"]?.includes("api") === false;
@@ -62,6 +74,26 @@ function needsOtherListener(request, path) {
 // Swagger UI restores an empty set of credentials when another document is selected. This keeps them, in memory only.
 const keepCredentials = () => ({ statePlugins: { auth: { wrapActions: { restoreAuthorization: () => () => {} } } } });
 
+// Keeps the operations that have every word of the phrase, ignoring case. Swagger UI's own filter compares only the names of sections.
+function filterOperations(sections, phrase) {
+  const words = phrase.toLowerCase().split(/\s+/);
+  const matches = (tag) => (entry) => {
+    const details = ["operationId", "summary"].map((name) => entry.getIn(["operation", name]));
+    const text = [tag, entry.get("method"), entry.get("path"), ...details].join(" ").toLowerCase();
+    return words.every((word) => text.includes(word));
+  };
+  return sections
+    .map((section, tag) => section.update("operations", (all) => all.filter(matches(tag))))
+    .filter((section) => section.get("operations").size > 0);
+}
+
+// Installs that filter. The field's placeholder, "Filter by tag", has no option.
+const searchOperations = ({ React }) => {
+  const relabel = (box) => box?.querySelector("input")?.setAttribute("placeholder", "Filter by name, path or role");
+  const FilterContainer = (Original) => (props) => React.createElement("div", { ref: relabel }, React.createElement(Original, props));
+  return { fn: { opsFilter: filterOperations }, wrapComponents: { FilterContainer } };
+};
+
 window.ui = SwaggerUIBundle({
   urls: site.documents.map(({ name, url }) => ({ name, url: prefix + url })),
   requestInterceptor: (request) => {
@@ -78,6 +110,7 @@ window.ui = SwaggerUIBundle({
     const entry = site.documents.find(({ url }) => response.url.endsWith(url));
     if (entry && response.ok) {
       const doc = JSON.parse(response.text, fitExample);
+      showRoles(doc);
       fitToListener(doc, [...entry.schemes, ...entry.otherSchemes]);
       response.text = JSON.stringify(doc);
     }
@@ -85,9 +118,10 @@ window.ui = SwaggerUIBundle({
   },
   dom_id: "#swagger-ui",
   presets: [SwaggerUIBundle.presets.apis, SwaggerUIStandalonePreset],
-  plugins: [keepCredentials],
+  plugins: [keepCredentials, searchOperations],
   layout: "StandaloneLayout",
   deepLinking: true,
+  filter: true,
   displayOperationId: true,
   docExpansion: "list",
   defaultModelsExpandDepth: -1,

@@ -55,6 +55,11 @@ async function callFrom(address) {
 try {
 	// The key is entered once. It works for v5 only on the dashboard's port, and for the others only on the API's.
 	await authorize(api, id, secret)
+	const filter = page.getByPlaceholder('Filter by name, path or role')
+	await filter.fill('POST /Tenants')
+	await page.locator('.opblock[id$="-list_tenants"]').waitFor({ state: 'detached' })
+	assert.match(await page.locator('.opblock-summary-description').innerText(), /\(role: admin\)$/)
+	await filter.fill('')
 	assert.match(await execute('create_tenant'), /^201/)
 	await select('REST API v3, items dialect (active)', 'mqtt_publish')
 	assert.match(await execute('mqtt_publish'), /^200.*"code": 0/s)

@@ -12,8 +12,10 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/node/nodetest"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -116,6 +118,38 @@ func TestSimultaneousUpdatesHaveAnOrder(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestPutCreatesADeviceUserOnRequest(t *testing.T) {
+	t.Parallel()
+	nodes := threeNodes(t)
+	const put, pump = "PUT /device_users?create=true", `{"name": "pump", "password": "first"}`
+	request(t, nodes[0], "PUT /device_users", pump).want(t, 404)
+	request(t, nodes[0], "PUT /device_users?create=false", pump).want(t, 404)
+
+	statuses := make([]int, 2*len(nodes))
+	var wg sync.WaitGroup
+	for i := range statuses {
+		wg.Go(func() { statuses[i] = request(t, nodes[i%len(nodes)], put, pump).status })
+	}
+	wg.Wait()
+	if slices.Sort(statuses); !slices.Equal(statuses, []int{201, 204, 204, 204, 204, 204}) {
+		t.Fatalf("simultaneous requests got %v, want one creation and no error", statuses)
+	}
+	testkit.Eventually(t, "the audit log shows the creation", func() bool {
+		return strings.Count(request(t, nodes[0], "GET /audit", "").text, `"created":true`) == 1
+	})
+
+	request(t, nodes[0], "PUT /plugins/emqx_auth_username/loaded", `{"loaded": true}`).want(t, 200)
+	client := nodetest.Dial(t, nodes[1].Addr("mqtt:tcp external"), packet.Connect{
+		Version: packet.V5, ClientID: "pump", HasUsername: true, Username: "pump", HasPassword: true, Password: []byte("first"),
+	})
+	request(t, nodes[2], put, pump).want(t, 204)
+	testkit.Must(t, client.Publish("probe", 1, false, ""))
+	request(t, nodes[2], put, `{"name": "pump", "password": "second"}`).want(t, 204)
+	if client.Publish("probe", 1, false, "") == nil {
+		t.Error("the client is still connected after a new password")
 	}
 }
 

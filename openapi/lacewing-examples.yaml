@@ -1,4 +1,5 @@
-# One example for each operation of lacewing.yaml. The served document has them in its operations, and tools/contract replays them.
+# An example for each operation of lacewing.yaml. The served document has them in its operations, and tools/contract replays them.
+# A further example of an operation is named OPERATION.VARIANT.
 #
 # parameters  path and query parameters
 # request     the body; text is sent as a file
@@ -798,6 +799,15 @@ list_device_users:
 set_device_user_password:
   before: [add_device_user]
   request: {name: pump, password: battery-staple}
+set_device_user_password.create:
+  after: [delete_device_user]
+  parameters: {create: true}
+  request: {name: pump, password: correct-horse}
+  status: 201
+set_device_user_password.repeat:
+  before: [set_device_user_password.create]
+  parameters: {create: true}
+  request: {name: pump, password: correct-horse}
 set_device_user_superuser:
   before: [add_device_user]
   request: {name: pump, superuser: true}

@@ -9,7 +9,7 @@ info:
 
     The API is served next to REST API v3. It accepts API keys (which EMQ calls applications) on the API listener and admin users on the dashboard listener, and needs no credentials on the node's control socket.
 
-    * Each operation names the role that it requires in `x-required-role`, and further roles that may use it in `x-also-allowed`. Any other caller gets 403.
+    * Each operation names the role that it requires in `x-required-role`, and further roles that may use it in `x-also-allowed`. Swagger UI shows them after its summary. Any other caller gets 403.
     * An API key with `topics` gets 403 for a topic or filter that none of them covers. Where a filter is optional, such a key must give one.
     * Errors have the body `{"code": ..., "message": ...}`. The code is stable, and the message is not.
     * A request that changes something gets 400 if the name of a field or parameter looks misspelled. Other unknown names are ignored where the schema allows them, and each is named in a `Warning` header. An object that `GET` has returned can be sent back: its read-only fields are ignored, except that an edit of one that mirrors a setting, such as `max_age_seconds`, gets 400.
@@ -30,7 +30,9 @@ servers:
 tags:
   - {name: Topics, description: 'Publishing, commands with replies, retained messages and subscriptions.'}
   - {name: Streams, description: 'Recorded messages, which clients can replay and programs can query.'}
-  - {name: Access, description: 'Access rules (ACL), device users and bans.'}
+  - {name: Device users, description: 'The names and passwords with which MQTT clients log in.'}
+  - {name: Access, description: 'Access rules (ACL) and groups.'}
+  - {name: Bans, description: 'Clients, users and addresses that may not connect.'}
   - {name: Clients, description: 'Connected and offline clients, their state and their events.'}
   - {name: Troubles, description: Alerts that need an operator's attention.}
   - {name: Rules, description: 'SQL rules over messages and events, and the sinks to which they write.'}
@@ -2308,7 +2310,7 @@ paths:
       x-required-role: viewer
       x-also-allowed: [provisioner]
       x-redact: false
-      tags: [Access]
+      tags: [Bans]
       summary: List bans
       description: Returns the bans that have not expired and match all given filters. A cluster holds at most 100,000 bans.
       parameters:
@@ -2329,7 +2331,7 @@ paths:
       x-also-allowed: [provisioner]
       x-leased: true
       x-redact: false
-      tags: [Access]
+      tags: [Bans]
       summary: Ban clients
       description: >-
         Adds a ban or replaces the one with the same type and value, unless that lasts longer. To shorten a ban, lift it first. Unlike `create_banned` of REST API v3, it also
@@ -2350,7 +2352,7 @@ paths:
       x-required-role: operator
       x-also-allowed: [provisioner]
       x-leased: true
-      tags: [Access]
+      tags: [Bans]
       summary: Lift a ban
       parameters:
         - {name: type, in: query, required: true, description: What the ban applies to., schema: {$ref: '#/components/schemas/BanType'}}
@@ -2367,7 +2369,7 @@ paths:
       x-required-role: viewer
       x-also-allowed: [provisioner]
       x-redact: false
-      tags: [Access]
+      tags: [Device users]
       summary: List device users
       description: >-
         Device users are the names and passwords that the plugins `auth_username` and `auth_clientid` check. They can be
@@ -2396,9 +2398,9 @@ paths:
       operationId: add_device_user
       x-required-role: admin
       x-also-allowed: [provisioner]
-      tags: [Access]
+      tags: [Device users]
       summary: Add a device user
-      description: The request is refused if the user exists.
+      description: The request is refused if the user exists. To add or change a user in one request, call `set_device_user_password` with `create=true`.
       parameters:
         - {$ref: '#/components/parameters/device_user_kind'}
       requestBody:
@@ -2414,18 +2416,23 @@ paths:
       operationId: set_device_user_password
       x-required-role: admin
       x-also-allowed: [provisioner]
-      tags: [Access]
-      summary: Change the password of a device user
+      tags: [Device users]
+      summary: Change the password of a device user, or create the user
       description: >-
         All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and
-        the user loses no superuser flag. Their sessions stay.
+        the user loses no superuser flag. Their sessions stay. Repeating a request therefore disconnects nobody.
       parameters:
         - {$ref: '#/components/parameters/device_user_kind'}
+        - name: create
+          in: query
+          description: Add the user if it does not exist, as `add_device_user` does. Otherwise an unknown user gets 404.
+          schema: {type: boolean, default: false}
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/DeviceUserPassword'}}}
       responses:
-        '204': {description: The password was changed.}
+        '204': {description: 'The user existed, and now has this password.'}
+        '201': {description: 'The user was added, which needs `create`.'}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -2435,7 +2442,7 @@ paths:
       operationId: delete_device_user
       x-required-role: admin
       x-also-allowed: [provisioner]
-      tags: [Access]
+      tags: [Device users]
       summary: Delete a device user
       description: All nodes disconnect the clients that logged in as this user. A user of the kind `username` is deleted with its access rules. Its sessions stay; `delete_device_users` can end them.
       parameters:
@@ -2454,7 +2461,7 @@ paths:
       x-required-role: admin
       x-also-allowed: [provisioner]
       x-redact: false
-      tags: [Access]
+      tags: [Device users]
       summary: Delete device users, and optionally end their sessions
       description: >-
         Deletes the users in one step, and disconnects their clients. Users of the kind `username` are deleted with their
@@ -2480,7 +2487,7 @@ paths:
       operationId: set_device_user_superuser
       x-required-role: admin
       x-audit: request
-      tags: [Access]
+      tags: [Device users]
       summary: Set or clear the superuser flag of a device user
       description: >-
         A superuser bypasses all access rules. The change takes effect at the user's next login. All nodes disconnect the clients
@@ -2504,7 +2511,7 @@ paths:
       x-untimed: true
       x-required-role: admin
       x-audit: always
-      tags: [Access]
+      tags: [Device users]
       summary: Export device users
       description: Returns all users with their password hashes, as a file that `import_device_users` accepts.
       parameters:
@@ -2526,7 +2533,7 @@ paths:
       operationId: list_device_user_imports
       x-required-role: admin
       x-also-allowed: [provisioner]
-      tags: [Access]
+      tags: [Device users]
       summary: List imports
       description: Returns the running and recent imports of all nodes.
       responses:
@@ -2541,10 +2548,10 @@ paths:
       x-also-allowed: [provisioner]
       x-max-body: 67108864
       x-max-body-follows: memory
-      tags: [Access]
+      tags: [Device users]
       summary: Import device users
       description: >-
-        The body is a CSV or JSON file of at most 1 GiB. Above 64 MiB or an eighth of its memory limit, the node must
+        The body is a CSV or JSON file of at most 1 GiB. Send its bytes, and do not encode them as a JSON string. Above 64 MiB or an eighth of its memory limit, the node must
         have ten times the file's size in spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported
         if any line has an error. The import then runs in the background. Poll `get_device_user_import` until its state
         is no longer `hashing` or `storing`. A node runs one import at a time.
@@ -2592,7 +2599,7 @@ paths:
       operationId: get_device_user_import
       x-required-role: admin
       x-also-allowed: [provisioner]
-      tags: [Access]
+      tags: [Device users]
       summary: Get the progress of an import
       description: The node that runs an import remembers it until it has run 16 more or restarts.
       parameters:
@@ -2608,7 +2615,7 @@ paths:
       operationId: cancel_device_user_import
       x-required-role: admin
       x-also-allowed: [provisioner]
-      tags: [Access]
+      tags: [Device users]
       summary: Cancel an import
       description: >-
         An import that is canceled in the state `hashing` has changed nothing. In any other state, the request has no

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	_ "embed"
 	"fmt"
+	"maps"
 	"net/url"
 	"path"
 	"slices"
@@ -24,7 +25,7 @@ type operationExample struct {
 	Skip                          string
 }
 
-// operationExamples has the examples by operation ID.
+// operationExamples has the examples by operation ID, which has a suffix such as ".create" for a further example.
 type operationExamples map[string]operationExample
 
 // exampleEntry is an element of x-lacewing-examples.
@@ -37,7 +38,7 @@ type exampleEntry struct {
 	Given, Before, After, Varies []string `yaml:",omitempty,flow"`
 }
 
-// addLacewingExamples puts each operation's example where readers, mock servers and [Examples] look for it.
+// addLacewingExamples puts each operation's examples where readers, mock servers and [Examples] look for them.
 func addLacewingExamples(doc *yaml.Node) error {
 	var examples operationExamples
 	decoder := yaml.NewDecoder(bytes.NewReader(lacewingExamplesYAML))
@@ -47,23 +48,31 @@ func addLacewingExamples(doc *yaml.Node) error {
 	}
 	prefix := field(field(doc, "servers").Content[0], "url").Value
 	set(field(doc, "components"), "examples", &yaml.Node{Kind: yaml.MappingNode})
+	ids := slices.Sorted(maps.Keys(examples))
 	for route, item := range fields(field(doc, "paths")) {
 		for method, op := range fields(item) {
-			id := field(op, "operationId").Value
-			example, exists := examples[id]
-			if !exists { // a style rule reports it
+			operation := field(op, "operationId").Value
+			var entries []exampleEntry
+			for _, id := range ids {
+				if name, _, _ := strings.Cut(id, "."); name != operation {
+					continue
+				}
+				example := examples[id]
+				entry := exampleEntry{
+					ID: exampleID(id), Method: strings.ToUpper(method.Value), Path: prefix[1:] + route.Value, Query: map[string]string{},
+					Status: example.Status, Varies: example.Varies, Skip: example.Skip,
+				}
+				entry.addSetup(examples, id)
+				entry.addParameters(doc, op, example)
+				entry.addBodies(doc, op, example)
+				entries = append(entries, entry)
+			}
+			if len(entries) == 0 { // a style rule reports it
 				continue
 			}
-			entry := exampleEntry{
-				ID: exampleID(id), Method: strings.ToUpper(method.Value), Path: prefix[1:] + route.Value, Query: map[string]string{},
-				Status: example.Status, Varies: example.Varies, Skip: example.Skip,
-			}
-			entry.addSetup(examples, id)
-			entry.addParameters(doc, op, example)
-			entry.addBodies(doc, op, example)
 			var list yaml.Node
-			if err := list.Encode([]exampleEntry{entry}); err != nil {
-				return fmt.Errorf("example of %s: %w", id, err)
+			if err := list.Encode(entries); err != nil {
+				return fmt.Errorf("example of %s: %w", operation, err)
 			}
 			set(op, "x-lacewing-examples", &list)
 		}
@@ -119,7 +128,10 @@ func (e *exampleEntry) addBodies(doc, op *yaml.Node, example operationExample) {
 		set(field(doc, "components", "examples"), name, mapping("value", value))
 		ref := &yaml.Node{Kind: yaml.ScalarNode, Value: "#/components/examples/" + name}
 		for _, media := range fields(content) {
-			set(media, "examples", mapping(e.ID, mapping("$ref", ref)))
+			if field(media, "examples") == nil {
+				set(media, "examples", &yaml.Node{Kind: yaml.MappingNode})
+			}
+			set(field(media, "examples"), e.ID, mapping("$ref", ref))
 		}
 	}
 	if !example.Request.IsZero() {

@@ -33,6 +33,8 @@ func TestProvisionerCannotTouchSuperusersOrCommonRules(t *testing.T) {
 		{"PUT", "lacewing/v1/device_users", `{"name": "pump", "password": "2", "superuser": true}`},
 		{"PUT", "lacewing/v1/device_users", `{"name": "root", "password": "2"}`},
 		{"PUT", "lacewing/v1/device_users", `{"name": "root", "password": "2", "superuser": false}`},
+		{"PUT", "lacewing/v1/device_users?create=true", `{"name": "new", "password": "2", "superuser": true}`},
+		{"PUT", "lacewing/v1/device_users?create=true", `{"name": "root", "password": "1"}`},
 		{"PUT", "lacewing/v1/device_users/superuser", `{"name": "pump", "superuser": true}`},
 		{"DELETE", "lacewing/v1/device_users?name=root", ""},
 		{"POST", "lacewing/v1/device_users/delete", `{"names": ["pump", "root"]}`},

@@ -5615,6 +5615,9 @@ type AddDeviceUserParams struct {
 // SetDeviceUserPasswordParams defines parameters for SetDeviceUserPassword.
 type SetDeviceUserPasswordParams struct {
 	Kind *DeviceUserKind `form:"kind,omitempty" json:"kind,omitempty"`
+
+	// Create Add the user if it does not exist, as `add_device_user` does. Otherwise an unknown user gets 404.
+	Create *bool `form:"create,omitempty" json:"create,omitempty"`
 }
 
 // DeleteDeviceUsersParams defines parameters for DeleteDeviceUsers.
@@ -6821,7 +6824,7 @@ type ClientInterface interface {
 
 	// AddDeviceUserWithBody Add a device user
 	//
-	// The request is refused if the user exists.
+	// The request is refused if the user exists. To add or change a user in one request, call `set_device_user_password` with `create=true`.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -6830,25 +6833,25 @@ type ClientInterface interface {
 
 	// AddDeviceUser Add a device user
 	//
-	// The request is refused if the user exists.
+	// The request is refused if the user exists. To add or change a user in one request, call `set_device_user_password` with `create=true`.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /device_users (the `AddDeviceUser` operationId).
 	AddDeviceUser(ctx context.Context, params *AddDeviceUserParams, body AddDeviceUserJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// SetDeviceUserPasswordWithBody Change the password of a device user
+	// SetDeviceUserPasswordWithBody Change the password of a device user, or create the user
 	//
-	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
+	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay. Repeating a request therefore disconnects nobody.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with PUT /device_users (the `SetDeviceUserPassword` operationId).
 	SetDeviceUserPasswordWithBody(ctx context.Context, params *SetDeviceUserPasswordParams, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// SetDeviceUserPassword Change the password of a device user
+	// SetDeviceUserPassword Change the password of a device user, or create the user
 	//
-	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
+	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay. Repeating a request therefore disconnects nobody.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -6889,7 +6892,7 @@ type ClientInterface interface {
 
 	// ImportDeviceUsersWithBody Import device users
 	//
-	// The body is a CSV or JSON file of at most 1 GiB. Above 64 MiB or an eighth of its memory limit, the node must have ten times the file's size in spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported if any line has an error. The import then runs in the background. Poll `get_device_user_import` until its state is no longer `hashing` or `storing`. A node runs one import at a time.
+	// The body is a CSV or JSON file of at most 1 GiB. Send its bytes, and do not encode them as a JSON string. Above 64 MiB or an eighth of its memory limit, the node must have ten times the file's size in spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported if any line has an error. The import then runs in the background. Poll `get_device_user_import` until its state is no longer `hashing` or `storing`. A node runs one import at a time.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -9267,7 +9270,7 @@ func (c *APIClient) ListDeviceUsers(ctx context.Context, params *ListDeviceUsers
 
 // AddDeviceUserWithBody Add a device user
 //
-// The request is refused if the user exists.
+// The request is refused if the user exists. To add or change a user in one request, call `set_device_user_password` with `create=true`.
 //
 // Takes any type of body and a specified content type.
 //
@@ -9286,7 +9289,7 @@ func (c *APIClient) AddDeviceUserWithBody(ctx context.Context, params *AddDevice
 
 // AddDeviceUser Add a device user
 //
-// The request is refused if the user exists.
+// The request is refused if the user exists. To add or change a user in one request, call `set_device_user_password` with `create=true`.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -9303,9 +9306,9 @@ func (c *APIClient) AddDeviceUser(ctx context.Context, params *AddDeviceUserPara
 	return c.Client.Do(req)
 }
 
-// SetDeviceUserPasswordWithBody Change the password of a device user
+// SetDeviceUserPasswordWithBody Change the password of a device user, or create the user
 //
-// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
+// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay. Repeating a request therefore disconnects nobody.
 //
 // Takes any type of body and a specified content type.
 //
@@ -9322,9 +9325,9 @@ func (c *APIClient) SetDeviceUserPasswordWithBody(ctx context.Context, params *S
 	return c.Client.Do(req)
 }
 
-// SetDeviceUserPassword Change the password of a device user
+// SetDeviceUserPassword Change the password of a device user, or create the user
 //
-// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
+// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay. Repeating a request therefore disconnects nobody.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -9415,7 +9418,7 @@ func (c *APIClient) ListDeviceUserImports(ctx context.Context, reqEditors ...Req
 
 // ImportDeviceUsersWithBody Import device users
 //
-// The body is a CSV or JSON file of at most 1 GiB. Above 64 MiB or an eighth of its memory limit, the node must have ten times the file's size in spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported if any line has an error. The import then runs in the background. Poll `get_device_user_import` until its state is no longer `hashing` or `storing`. A node runs one import at a time.
+// The body is a CSV or JSON file of at most 1 GiB. Send its bytes, and do not encode them as a JSON string. Above 64 MiB or an eighth of its memory limit, the node must have ten times the file's size in spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported if any line has an error. The import then runs in the background. Poll `get_device_user_import` until its state is no longer `hashing` or `storing`. A node runs one import at a time.
 //
 // Takes any type of body and a specified content type.
 //
@@ -14823,6 +14826,18 @@ func NewSetDeviceUserPasswordRequestWithBody(server string, params *SetDeviceUse
 
 		}
 
+		if params.Create != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "create", *params.Create, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
@@ -20029,7 +20044,7 @@ type ClientWithResponsesInterface interface {
 
 	// AddDeviceUserWithBodyWithResponse Add a device user
 	//
-	// The request is refused if the user exists.
+	// The request is refused if the user exists. To add or change a user in one request, call `set_device_user_password` with `create=true`.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -20038,25 +20053,25 @@ type ClientWithResponsesInterface interface {
 
 	// AddDeviceUserWithResponse Add a device user
 	//
-	// The request is refused if the user exists.
+	// The request is refused if the user exists. To add or change a user in one request, call `set_device_user_password` with `create=true`.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /device_users (the `AddDeviceUser` operationId).
 	AddDeviceUserWithResponse(ctx context.Context, params *AddDeviceUserParams, body AddDeviceUserJSONRequestBody, reqEditors ...RequestEditorFn) (*AddDeviceUserResponse, error)
 
-	// SetDeviceUserPasswordWithBodyWithResponse Change the password of a device user
+	// SetDeviceUserPasswordWithBodyWithResponse Change the password of a device user, or create the user
 	//
-	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
+	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay. Repeating a request therefore disconnects nobody.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /device_users (the `SetDeviceUserPassword` operationId).
 	SetDeviceUserPasswordWithBodyWithResponse(ctx context.Context, params *SetDeviceUserPasswordParams, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*SetDeviceUserPasswordResponse, error)
 
-	// SetDeviceUserPasswordWithResponse Change the password of a device user
+	// SetDeviceUserPasswordWithResponse Change the password of a device user, or create the user
 	//
-	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
+	// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay. Repeating a request therefore disconnects nobody.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -20101,7 +20116,7 @@ type ClientWithResponsesInterface interface {
 
 	// ImportDeviceUsersWithBodyWithResponse Import device users
 	//
-	// The body is a CSV or JSON file of at most 1 GiB. Above 64 MiB or an eighth of its memory limit, the node must have ten times the file's size in spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported if any line has an error. The import then runs in the background. Poll `get_device_user_import` until its state is no longer `hashing` or `storing`. A node runs one import at a time.
+	// The body is a CSV or JSON file of at most 1 GiB. Send its bytes, and do not encode them as a JSON string. Above 64 MiB or an eighth of its memory limit, the node must have ten times the file's size in spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported if any line has an error. The import then runs in the background. Poll `get_device_user_import` until its state is no longer `hashing` or `storing`. A node runs one import at a time.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -32163,7 +32178,7 @@ func (c *ClientWithResponses) ListDeviceUsersWithResponse(ctx context.Context, p
 
 // AddDeviceUserWithBodyWithResponse Add a device user
 //
-// The request is refused if the user exists.
+// The request is refused if the user exists. To add or change a user in one request, call `set_device_user_password` with `create=true`.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -32178,7 +32193,7 @@ func (c *ClientWithResponses) AddDeviceUserWithBodyWithResponse(ctx context.Cont
 
 // AddDeviceUserWithResponse Add a device user
 //
-// The request is refused if the user exists.
+// The request is refused if the user exists. To add or change a user in one request, call `set_device_user_password` with `create=true`.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -32191,9 +32206,9 @@ func (c *ClientWithResponses) AddDeviceUserWithResponse(ctx context.Context, par
 	return ParseAddDeviceUserResponse(rsp)
 }
 
-// SetDeviceUserPasswordWithBodyWithResponse Change the password of a device user
+// SetDeviceUserPasswordWithBodyWithResponse Change the password of a device user, or create the user
 //
-// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
+// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay. Repeating a request therefore disconnects nobody.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -32206,9 +32221,9 @@ func (c *ClientWithResponses) SetDeviceUserPasswordWithBodyWithResponse(ctx cont
 	return ParseSetDeviceUserPasswordResponse(rsp)
 }
 
-// SetDeviceUserPasswordWithResponse Change the password of a device user
+// SetDeviceUserPasswordWithResponse Change the password of a device user, or create the user
 //
-// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay.
+// All nodes disconnect the clients of the user, unless `disconnect` is false, or the password is the same as before and the user loses no superuser flag. Their sessions stay. Repeating a request therefore disconnects nobody.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -32283,7 +32298,7 @@ func (c *ClientWithResponses) ListDeviceUserImportsWithResponse(ctx context.Cont
 
 // ImportDeviceUsersWithBodyWithResponse Import device users
 //
-// The body is a CSV or JSON file of at most 1 GiB. Above 64 MiB or an eighth of its memory limit, the node must have ten times the file's size in spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported if any line has an error. The import then runs in the background. Poll `get_device_user_import` until its state is no longer `hashing` or `storing`. A node runs one import at a time.
+// The body is a CSV or JSON file of at most 1 GiB. Send its bytes, and do not encode them as a JSON string. Above 64 MiB or an eighth of its memory limit, the node must have ten times the file's size in spare memory. The format and the encoding are detected. The whole file is checked first, and nothing is imported if any line has an error. The import then runs in the background. Poll `get_device_user_import` until its state is no longer `hashing` or `storing`. A node runs one import at a time.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -37222,6 +37237,9 @@ func ParseSetDeviceUserPasswordResponse(rsp *http.Response) (*SetDeviceUserPassw
 	}
 
 	switch {
+	case rsp.StatusCode == 201:
+		break // No content-type
+
 	case rsp.StatusCode == 204:
 		break // No content-type
 
@@ -42295,7 +42313,7 @@ type ServerInterface interface {
 	// AddDeviceUser Add a device user
 	// (POST /device_users)
 	AddDeviceUser(ctx echo.Context, params AddDeviceUserParams) error
-	// SetDeviceUserPassword Change the password of a device user
+	// SetDeviceUserPassword Change the password of a device user, or create the user
 	// (PUT /device_users)
 	SetDeviceUserPassword(ctx echo.Context, params SetDeviceUserPasswordParams) error
 	// DeleteDeviceUsers Delete device users, and optionally end their sessions
@@ -43856,6 +43874,13 @@ func (w *ServerInterfaceWrapper) SetDeviceUserPassword(ctx echo.Context) error {
 	err = runtime.BindQueryParameterWithOptions("form", true, false, "kind", ctx.QueryParams(), &params.Kind, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
 	if err != nil {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter kind: %s", err))
+	}
+
+	// ------------- Optional query parameter "create" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "create", ctx.QueryParams(), &params.Create, runtime.BindQueryParameterOptions{Type: "boolean", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter create: %s", err))
 	}
 
 	// Invoke the callback with all the unmarshaled arguments
@@ -50778,6 +50803,14 @@ type SetDeviceUserPasswordRequestObject struct {
 
 type SetDeviceUserPasswordResponseObject interface {
 	VisitSetDeviceUserPasswordResponse(w http.ResponseWriter) error
+}
+
+type SetDeviceUserPassword201Response struct {
+}
+
+func (response SetDeviceUserPassword201Response) VisitSetDeviceUserPasswordResponse(w http.ResponseWriter) error {
+	w.WriteHeader(201)
+	return nil
 }
 
 type SetDeviceUserPassword204Response struct {
@@ -58551,7 +58584,7 @@ type StrictServerInterface interface {
 	// AddDeviceUser Add a device user
 	// (POST /device_users)
 	AddDeviceUser(ctx context.Context, request AddDeviceUserRequestObject) (AddDeviceUserResponseObject, error)
-	// SetDeviceUserPassword Change the password of a device user
+	// SetDeviceUserPassword Change the password of a device user, or create the user
 	// (PUT /device_users)
 	SetDeviceUserPassword(ctx context.Context, request SetDeviceUserPasswordRequestObject) (SetDeviceUserPasswordResponseObject, error)
 	// DeleteDeviceUsers Delete device users, and optionally end their sessions
@@ -64323,359 +64356,363 @@ var swaggerSpec = []string{
 	"4oPdWlZm2MTPoSWhssZDX3eHHOBDoS59Vv9cgVnJiFlhrK5Xe+IZpsF4+7W+pLr4rSxlTmoGJzann1GM",
 	"EcnGZ1TT3MALmJvpfC5iYstMLKMJ7/2z+md1xjtWGGFUDfBgSOZWi3fPTs/wp8sHuBJUDcS4/TfijzgO",
 	"8ezV3xHN2IiIcsyfUuRALN8Tr+neVVq4SqkcLeeTWuWqsoUs/Ttc2XCiK1vrUhgN6Wg4pT+LZ6BoAovG",
-	"sXBEHEWTl5wJWdBRLmqq8ZN9uMcf83vwEKf5TZc1cm/4yhuc0E8ADdB7oIDcc8F1eyIEwjCE9LmyRhzt",
-	"P9iDkYXzw6B1DsfRPcXqeStMg7quAjjBnMljT1AdLR9BF4lhLugGe8NrHaQnAbYJXKS61jWHZMDagKVf",
-	"ZL/+czDRufrn4Fjs7e0NxT+dpMjffMwcjVGCpLFgRxu2K2pxyA3N2ZM0zsLBVRs9V4QhxXP3lf2cnCIJ",
-	"LROWYSFrOVcwwVLrC7r3FqoslZOtwj2Jmw03gfNnXIVKYyT04GYZrmABA0fDREGslP0f2Y9kw87EDCsd",
-	"wcY66GOKUvzLs7OMc+bssq5U7mp3onkI0LSpkJavUUazaYzNV7x3t73KC4yc8hm784K2STqeEmUjt+o8",
-	"ZUO/krju78i1BoX3gVPVRU5J6ejzNkMWw4gXNTgYkoSs0Kg4dEI1LYPI4MuMg6cDoin7tvbEqapyh+jq",
-	"TY4Y4zGjqgQ1w5Lju7yguDrFVFQaiVCVRnEIP7yTkz8NGoYmX+tKUbvH4s/UdK2kxRG32itsKF6GVdOY",
-	"dmdqcuEplgcGuwKrbqxa+Cu/CQ/RJGYcqseHPxCvisfoEj54BOKRo+WICyWYGVGVf4RSzytiH+iZF+fM",
-	"2ZnZzOWHe9BxFhWdESdU3LWmITVo4IQcU40EnHCWMhKeMCQYjPYOkReeyuAeyLwlFH7GTeVXhoz8xo/5",
-	"CgrY65n3b5hAOP/vHqNg3Hsra5h9xnb8yLeeF3mMjUOkWSsn5obMaYp93hMv4mprRpE1CCaavVO2Xt07",
-	"AY9c5jmhl8F9Gby5rC9UThVuV4oAaqlKSMNxR1zZV/7h7psEAc9oj0FB+/Bw/4EoKmOVRGjao/2jZuq4",
-	"v1I8Gw6YiqYoFatJXUPmEbizNWV5pCmjNM42zGPirGDsctIVZ+Ai6jPwcxoc5sIXHl9xb+u+cu1B759J",
-	"Ax+hF71GTkvQrUUlpnAzMR/DSb2UNpQYJjxOmefMQvfEE4fTCdcaMVP+zau0K5fXD/cCMURp+WoIgWbD",
-	"kE8LFyqAoy5tcGVZVTWG9aJC6wIxTeyQLpyh195h5/Dmz4UUf7YUj/dnomQW+eAHijP8894/KwzCmajK",
-	"oN2DYyxOFnIyU/cO9/ZRYypsCd++dLIclZYEAYAL/Ozt05N6oSq5KAC6Y29/7wEZQWaoUtyXE3Sqnacq",
-	"dLyjLU4lMfpq0ExA6fqGRRwnQ1ImluK5qnz2IwnUeEKNXBnG5qFWg2sASL2ohMLQThDuPXt8kQ+OB39R",
-	"ltyX7zgX0tEjzvFwfz8qMwV/RjLp/Z/ZUhlsJNszNagbVCHWDSo49j1Y96P9g672/ADv/1DJpZ3puviX",
-	"yumlB9tfeq7rcZHniuAzzXI+l/WKFgJXPD7dg+HAynM0Q9PoQd8EyTaXE+tDvFqi7uB4cFkoTkdZpOI1",
-	"UYOPYVUxtwxUJaZAh7PkPT4CE0xQTK4EQo4EUK2IHE6biV7OFhXhkMJhDcCvHmzUjaOkrDM19zeBVR/Y",
-	"LNgEy5ws61pVNoy40u5vvLzynOrOmlVl5QehQOoShWEvgSIfKkIMvT4WZEzO1qnz7XKNOvFueKzz1V0Q",
-	"JkdQfGwaH1qlt+7yZLiomU0HhDYRrUB8Vva3k/2Pta7OP9nJgje+3/4GWXvz1kl8R6A6Ld7Z41w6YW5w",
-	"/P3Rg28PvjtKnU1Ul7FHYOD344TwwMzXeOQTPZ/riju7Q1Jo9NNBBOQkJw7BSFAc+fZZGadP8Y/Fo1ZW",
-	"/60x1DU2sbZBt88n1vfm07GI9bi6DcSBRSz+TRjEjahuI2fI69WoXlaUpJsqhf8E1F6zBu3tYZ0cVAt5",
-	"3tHhlUxcCcaeOBdy7TFXTW6iKohzDIklVu+J1wwfXnglHy7fRa0vCxgDWs8qYesV6fIZqDJcJoCC6dlA",
-	"h0qWRwQzHnsrMv83j97TevVuWX2qS5p6Y7ilz3NN0xBSxw9jMShVFauWVMWXff6Otr/xWtvnelm1D+Dp",
-	"TF+BLYdnW2rj5OaOoxbbdOG3iDD5gWVe2MHxoALFebDhMt9yURBxamrCyKkK2b14qM9r2bzpu9W2KJ7e",
-	"x0gOCTTF+BPbUtvQgA63BL8XQirD+SasFlcW1NllMXlQnFD7rCqCQQHj3zGg3tnQ8Ak6rf57VPcI/QUa",
-	"wZcRf2GKEH2gTcpKKK5EiJoAPkM1+YNljobksdcwDRD4CLBbypVhWzxW6rKMR4P2ZZwlumtWVP1WnC4X",
-	"qmabCWArBW7CejC6omgt1QcL7ZRo51UVW3XJunGpGFyuyXkguCSGkBkOvCGOkjTa/q92qqY4YZPtN4Z/",
-	"Q8xN0yp/8/rk1TOugQPt/LJU9SqkEoV4mJgNxXEDMazlw4cPqNzbpij8tdo4rnIfEa+HUqFgla6BBSAe",
-	"P5JbwI/6OEyzjLD098mgOejxJKGMQjbMnfHsmEASLPtNpcgSq6e8unFVL1pCfz1XzkJPZVeLKpQlLWpB",
-	"gX1Et2gQ/3KZf4OXv0SBcaa9I46dZdfl5L1l+cCSKZmvgyWfOJwqtJGgQ8koyzKWY9BkSqWWAsxYvBec",
-	"S4IIc1dVFGhMdTM7ccg49MYVn8OtH8YopxVHL6wzJ1q2v9D0tnCn6IzDZJEDNVB6fIJe4qjjPx0s5/Dh",
-	"o50Zzhl6rJ31CFpHt7AsECAZjMPo/5amc0S/bBzOV85TGvu6lanAUzFToY38WhgDq1XnjojvliWgdX0y",
-	"S0TaFxT0VZas3sRGMMFoyrDKVI0nyliEEm1COg8OSjbwCB0zDJhGgYaPOUHeXwVMCWrIF8SCqRKAVmEQ",
-	"a8I00cPZ+xyFVFA0RCOhC4IaIhy/n3WBcMeezbk8ySHXqgDbvtERA4vQBcG6z+AQXJjTLjGQDTxjxdQ3",
-	"i+42Evk0F65ru3LXeBgZQ1tc7C50O2ycevvkhhWa2BajiqO5K+WJ7jej2N3IEvMEIwWG68EIt8I3ggr4",
-	"3YPvvnu0/10Pq004G/20vOj5lluVUa0ptAxVOGA/GDAd55Os3/tIUq+icfS9+3ksXsAnAM+OK9Yhmt7a",
-	"rd8eBi6JG4oDhEmNJEoUvpHW8zXJAGt7vEUOiNY0FgaIOQOFuUX8bRqMXlLQTIPEP61o4fhDrcsSbAzd",
-	"Zl32zhJoutANy4nzcLYdtknXKxcy5yKxta9SZSlSzeimZddq4dXxUPKxyV7e6bJ8LCcXn9Qp+s4t2e9u",
-	"0a/qcqZrjgo4Efn2im3YeL0ufQh9qWwKjg1NZ13AI0OnmFNWD2N55B73kSTUC6XQwsrFUsijhe06yTgL",
-	"GR2U1Fgq6D9ItGjLEYXlOCwqz946o7FxIA6Xwvzlmqy0jGVSRJgUMN5KR+NN+ERwcYLLbl0A2HKBwdL5",
-	"W3X9pn6p2BoRFqi5ILjGzp4TLQE9UWk24uJqEwpM593uMFoGzVQoQnh0bHetLu37L8oVSsT6O1eoV544",
-	"10KdgtXs+ldxknMMO2Mqbu2AfBpq20Rmv02pLRUSdxt0sqPIBp11K3OYm+K9UGDyoXD7ZGSAg2ZyfH+L",
-	"8Teqd5h4Y0txij0XLO5vpUphEGsUTUz6FfBkNu+ua5ObTskms21Yklsy3bIa95Urbi2soS1qGzt9g8L2",
-	"patpaa2rfYDpRH0Ca+7SbrTl4vImLLlkzKRfIXkHX8BB48PLyse4RNL/pzXdRhJsqQ3D6JUEzeslWbLd",
-	"BrF1L87hkWv5N5njEG7wDTeQAzYjs3CtpoqrrkrrAc/WwuIa3OMu9MQ19LEvOTDuq7Hg3tAgSzWzQpDc",
-	"rZ7/61hl2UzSfYufhfuU9T+fMnK476wslDoxBe7CKhkFtGO21iYfLNgQ/uGG8EksFr63Dmp0M4qKW6qi",
-	"xsAZ0wLI+sx3hx+pw5+/xfyINnnc/5X/+rjVdi/dlcFvBLA2DD7anOfCu7NNoAqACdFCeLkJEoGC2HTp",
-	"m9wQCeQqBh8k4PXef0q63EKWv111Rld+kndG0MD6ujndDyjGQMBNqc9FwYT7ZqGqF08Fl/321mJnK0ZH",
-	"sPZfw13WFRJ3Qt3fJTU5LI1O7sZBf8mgh0/EyBgCBE91BP7x03tQQxgi46f3H9/HBBLk5QhSAbeHuDNs",
-	"dotEMEp68H4TTQw7/AyASMbNH+1/72yM0CnJqHTb8dfQJqVPEXYq+yVDYWWrNdSEQgm3mup64upCtHz6",
-	"KB/gDt6RQPhaXXkC6ScMHm2odAjmO0pH/03Ja9ehzic+Kz+QpyuujiTXlzBj2Qz+NPcDOvkm277blG8M",
-	"Qclg5Imzke+JFj27cGUcZoYdORAQXQfpLszCkzk/3GVXd8S7+eqOoLnCcnXc3THSdefl3bZ7vN+Zjptm",
-	"6N+KYfk6pMw26AYp3wr53qdnfk1bHs4chblEfabdYBywgcS9nYBofY2+Y35dROoKjsmx7o38Ga+TdSo/",
-	"VXSHv6Mz/SWQ+e3fEjC5XQwGRxt28yogm/xbu3iudangugXeS+EONzyVi2IEgFadIvCpmtTKmgheDnEN",
-	"uwTaRfE3aO0uJVruokOchcnE0uyLp1+RLOvhxT6xIAsgWU05douwamhY8DDlQXZKr7hbdyi+UvufOtoF",
-	"e6WjsYEQf5eIUxJxAwPOk9JNmNf9X4u8JQ0nhVFHixuv6YAKzQPtuKERYfkORFBHN1++BHpziZJXeNe9",
-	"70w9OKkYiYvhicg6DTSGNSdScuFGRkfIp1fbmd0Pi1x+CQR2B7GFOKdbEP88P/xd+ruJ9Hf9U7PGMXsq",
-	"YOycQsQhdxK82MDlxZo62p5wGx4OIJ0cDH2TERQpV43joFp4JGD47XpaN+hoSMR9lLSv63D+rpl9yZrZ",
-	"Tc4pQSz0yIlRla2LJnoBnFNOemnX70Hnuj53RhCDJgmHgEgFfxqgrPgdWVw4OMNn5TY6DhHzRMoqFyvV",
-	"lWqLc9s5ihDegpoP/aKT/OMEZN/zeQvOadv/eYLC7P88rGb/p6ksc+/HqXJ1/7WZWrVLoFf/2LE79Y7C",
-	"2J8R6W0LCGMK/SrCv94pSSAluDlwRmO2Ad/14xn31YeFrrezDuARCdZBmMbMOnSZB9axdpSfYUe/H+Yv",
-	"6TDvdvI+3Kvy9dPXq66FP4arRKGfpDmEiW2IXv0FQjy72EFqVNA7Y8a4MSAuVROO7KwYeLMS2MlXcaTp",
-	"gDQPNUwCq8+9hCld44jb2X2ruFBT0sD3bukgkZZ2pioLm61rDI9kPAzrwi4dCkor7tqhW8NG5WpS5BCK",
-	"/dolwAlfawyLFAQoM49xtieeSivH0qgWXJBRNQRTG1e0IYggENZc0BYT2HStZEnOnL24bAD+1gJKq7QV",
-	"sCRC+iIgVLzCg/5nzpnCcZyoZ2QelRGeGysHxsx6jYMZMgyljmUsqlWAfwtQ1bSeyjBQqns+5wr/IBMW",
-	"5zMbRrfGSs+UsS9hsndkJ8W2zz4DCpvvuDvUEyjMRfggMlaDbkOFAiLWtRyBr4ERnBF1IjkT/WB+1+2A",
-	"sE20LJWZqMGuCGuQJbpcbEqtxVIJQgp60unFjbIAx2KurMyllUNg6qYwFojeoSnGfoxflmoJzKVWVhYV",
-	"x8RwLX5f2yicL3ocOr1SYzGDwhe+jgM+hKUdKEeEXFKG1Rhfuw3zeuHcTgAFvVT5eTMnxEVur4HM56os",
-	"EMgMlRi8o3gNXH4G1/0he4ax0GIB054sa1WuPCAzvzVFO0YokB1g5LHc+vmygmRL9EgjyjLVPYAnJ3Jp",
-	"ogIjzHsdbvMYvVx74h3lKTvpTXEGZlz9xuUyZ12OmsdEDtuA2bAOTqAJCmiXDloTCAG2LEK+l7VCtP5h",
-	"AODaVBWBAeWp2nIu51CYwSFmJyck7t3DdB9+lWiALiXsv1knLJVEs6C+d0uaXMvz/Ku+EqWGXrW4kgWn",
-	"J4F7lkrSiKiYlqN2MVb2SqnKVYotAt5+x1ih5fRAH+1jkTiKWX3wiGvE3VYIq55YZe9R9ZQm+/cFxsZF",
-	"JXGobdtXku0T/fxWnGLDwcP9BxuWb7db05dCXl+6k1CGg08g1RoSC21MAcUrOKNsrueqskOxNEtZloA7",
-	"jawkMqBiCY12vqm+qrBiqRTTZVlyH9EVxed1q6AKpTi2O+Qey62xYT+6FLkxnCVXJl53nQ8u7NttmN20",
-	"7o9ldQbvp1DWgsT34unQZ5YNxYu3AJ9fK4PuoRrMgF1jo7LnW2LON6Cu9PYgwlLBvVcW0y/fgRgFQUzp",
-	"YqmuKxJhuRS/rBukoZDn3G1XBQq+BsgQFKTh1BjAYEWXyFwbKw7294f7+/vYbtou+lhW/eCHcGgO7Aeo",
-	"ZMtpuDH1R71WTaTD2zoTnUmsNwVExA4I1JsKV7jMXyL1roRbxv2Np8IG8bGsQHjFWfm3/03zc5Fitxhh",
-	"qShTiMeCKeMJIo/8Z0yYGtN5u/O82qR2dZLnpFpVUf4fcR5dqRBkjeaR5pqBfab0FAlag0HJE4ERtTAz",
-	"WOuKGh/iJSAKZ8UVP1RlcaFERlFJI6JmrHQWlbzEGtNrteVRrHDFaH3SPY+lUZa+MAIXplvXuMOEhsey",
-	"+tRmjsey2pLQCvtc/KbrPDyW1ZYSDte4v/sCyJPMScaBXl5TftZVfyB9NTJWuBq2oHQWxo6YtHVtMu8I",
-	"5SettB35rI95QHdJedxFF9n5upefMbtrPczVrS7eD36RvI7h1/p6Ia7EY5C7YtsdBS25oB+ZgDzsR1Dd",
-	"Y2MLZxvUaq5B86r1RWiAZk0wrt83qrhiDXyQizr5II7vDlkhtd+LGx7cMk1uJsnfamTsWrgrz3cDeTtD",
-	"LtPAYJtmTedlixfoib+0E5QbKomGMpy+jnZkGGXo9EgEIKRDJHzo3/t8jHMEgT020grIPRIK0fkDSbcA",
-	"8KPsHrQUgcTFdWvzwthlPY7e/cY443LajXKnR4oa/xyOlNDzO/ZSp08X+bDdcltl7G/ydJ2pxE2yw1kL",
-	"lWvSJy3lLuFz9+vW1EuybUX3D8HPsAOrMCKTiyIDsT9blMvzospArfZiCB0hdH8EvwidRCVzUSprVW3g",
-	"REvIXQuaggWGkzGGqa9R7IE3aLg5+VB5ZHoalAx3ZTmujMPgsyakTbARGgKGYkY6ieJSHCJTVT7iBrIA",
-	"fg4HnJwwXUmj/gzvFlTiZbRRF9Jcl70sXEm/zbTPtcj77SdlG0Bgt2jtj2QwnqFTzThXmvODo2tGmotU",
-	"LtlflL0zKtj/pJLO3leGH7gjR90RT+xdHEue6irNLB2MlhdEoCj+39ssslZiUSuIMgH2Rei2azXz0bYx",
-	"YRUhkkm4UHlXasdtUuNdCSY00s8jmvQR938PLk+XxbymENNTYZio2hZT2NuetpHoBeLhGH9z9vKUoGwq",
-	"QlkKRcvxzFW2w6vxJO7+DsnwFI593eitgyTjBUGLiM6/AIsIjL4xtL5e1xjOKH7/fq3AldutI554wxc9",
-	"yQatePs58OIk7DyxZ/weGW5RXcqyiDPtovcTmPjY02aa6JDSGtvGcP3Q2KeW1m5w5N0qX2ufm8ZOjHmB",
-	"Xek+0i4QdFHrfEkiuX+rmfSxJ57500wh4YwZ44PVWPU3NhVaCk+1UQuRPXiqgSfOpVVXcgUyoAw3cKWD",
-	"jlHlrpJtpTFmSuUuBvSZiyGNuoZ36NwQKaIoCUFRSytqWeV67n2SFMBaWDVH6RMIaFaUPhrC2xtkZa4I",
-	"kmO9qLhf8G3IvjMlXjz1OXLQKfpBueBdI13G1x4cDtSHRalz5a3dKXeiuSiaVWR8rHbLkYihQC/oR3A8",
-	"tyK0hwNjV0hUEL1ztzJyWLeNJgsID1MIHYuwsjYGbSYsLZl/HWHfOGE/m9Q00L4cTmXEAM5qvRyXyvTg",
-	"9Gtl8NuwHbLGEq/rpanhnOnpFCMN3XdBV5PeviYerwSHl7moRfizMJE3wVv6UmmXMIIn3iW0m+D8Sx8X",
-	"N5o8+jzoUzUScQ1uCdbLOAb86BvVUupXzGl9n9YHFKIRuoZULEb8ROegjnqM6ETMla2LCda50bWFrS4q",
-	"zNAghGWXSwBGLBrvqMg76+5CE73jUIhi3kD7X19EhCP3LUERrl7pb7PgOB78hDPYLc7uMJ3c1n2yLJpu",
-	"mTb26WFiB1lFoQT6HIpdu7NVYDSX85DI6VRNrI/aNjSBaYGlrUVeTKeqVpUVFWLMDuOsF1ZqfYQ2+AC9",
-	"T9BHi7NVdClLbmOdXZ5M7JsqcMu7sBJQ6yecRvdprQRx30911Wkv0Es70b+hympeY7j1VQxKRnIhHRHD",
-	"MBJE3ORCjfN7guD8snJ2fKsbZ6frQPfOWGnaLfqGeMCPRpVsCDn+aeCvHRjRL4P3DUbxq/+1Dzp1++51",
-	"0X9NKckJSSaSkZKaAj69u6nQjfhT3FBPlZWQX9phIcFnvibLteQxdxHnzqFFqdsnIqr76J/rZU7jLOq2",
-	"Q6/waUYrEqa4qjE51Vz1enxrA5WhDfwmpLZdarJ6cbcUSXPoIEUMW2ysWrQsv9nqm46cv1lzBHdy33Q6",
-	"4E4BdCk6bxRe2eT1fod+Z+SN0Ssh1MRZefS0wXB13eKymNFnlpOJUrlx4VTuZcrSg59njW4SXpvK1+e8",
-	"OT9OpoNQxP9QSCMyumxHjcXKuIpJYbvUImphc0ZIUNyO9r/fGgzf2+XtFtRbvgiACX5pLOtv8YRFpLH1",
-	"3tiUQrIhsNs0C8zqHU/Aa9YvXClzAL6qVkxxFFaIVveE0eX2iP79nYUlNkp73gi4KuYLbeI1vzsaVzFF",
-	"bKX1Pn7F7RfGlUNm3OZ0msiFXfrqfHzbLeTkAtOqXamdhVyB18QMw01CIoHT8inK6cG+rwgb0qxL6SCv",
-	"qP02t9MA+xAOIuZ6B0dIXNkIgx0P9/fd+PbECad1PTj0NoWJrKBBXAAVsPbXzuiP8MCXrSS8pWl2CWW8",
-	"Cm4LsdzJVNZtxKCvwiv3IyXyrZHgHQlaicjCEGd+b3NQb6BNvVCouJ49eRuHqaMHzVW4c8G6r4OxyqBu",
-	"a7SY1CpXFWS9m5Qvaj2s9h348+S4KAt7V2DOcRefI8Q26r/oDh5wAbZVCID4ejBIYqeUY8KVqHEmkn2p",
-	"Xe7o/lEn3SSu6+0RKLpSotZXCBHlX2OsIfBUP9HLCgNgjZW1DTUk/bNwhDGslp4wVCVSWt6rZIxKGN5d",
-	"Wl5CL112F/9EnLFzUVT5kMJz/TJ8xnCVTXAs1wgUbJLH/V9hth85yrqfvV8y8/PgAFFKF4yMcWmMkJNa",
-	"GyrLBISxawbQWAl406NcvVMLJbHqSLCVOsW1y77vJrp+8ScwZmEprg1m4Lv6W0Ea0KZyJH4DaE3cFn9j",
-	"fFR4dqXGI/gu6wDE/VKKlfh57+LnONpIWYghRPmdv+sUqFPA+RkKY/VC6JrV1HBedH2L0YtdrCFXMh9x",
-	"MkQvO2yAmFKXMEsYea2vTMAK4OwGszJWzUVe5BQThJBHrH94ztKSdcUJ+XbnckXKBRU+de1XkEY6LyA1",
-	"mg6cU2u2lUR9qmT+kid5/dhjZCQfhzu8QdHKXxk2bLxYWxzwcSrNb9iOHE+zx5m8kfG4z0G9H6zH6fvc",
-	"5U7FA4cLfC5h2uUqlXR7BIeq0pW/zSD6jqrZdGUYfd5jdUc3X5jUKfpJP4OXPwwBxfRuzMdodzGUt5l3",
-	"9W9+vRKN7np4e5nt1rzo5D6XZekc6L2Oca1sveo+xa/QE9TYZbaBK4w9XFPYyJ8nTprYjRgv+TMZ59CY",
-	"AShmeo5OpkpdxR3syBconyjK18cBOPdSrfWcNICy5HfnQ4cb5PQFeBY1Z8xoNMIWcyXwOoR5TJc1atru",
-	"aThdRbWMQCbY0YuxdFWqbMU7WOPfGdWXw6hkzXSS/x6dtCtu4amet1ZzopdlzpCrvKwuyy8OgAAf6t5a",
-	"IoWtV5+HPTJebZ/07wZckg9giDO9A+aBT9LGxPQYSvvEilJJQ8XQ9VRk5ARkJOsQekvMkqaFgYzt1IaJ",
-	"rqZFTR4UHHqhq2ETjbYw4uH+A2yZsFSD2QzZq0aWhkP3/uLK55VT9tA6kK9ngeQeqdFqkrIzO9GMVnhX",
-	"bsc7M6L16cPt3Btute9cO8HuaJbJsL1nPiEHbxe3sHC7rBHSV2F09oJME+Q5TnjA5KLtvvat2n27jyay",
-	"U0AiXiqnsb+NVfDtlU0/K11+AVFaPP9Xbg87bszIyiLrsggWkq+BXlln7kmtO0QQcpv3ndmnl8EKUTlC",
-	"drthKDJuKxvGeGWuYbBKy5zAr9U84v6+QNV8I3m7Q/E7mf+7kXmKmjpI/zbMRbmCUiCjpWHzbZc0FeJF",
-	"Ag5VFDLiQDD1OSRhFJWQJuRugSIG//pyhQXITKEYSBHuWF+LtlFcIobAQYfj6j9FRq+M4glkKNyoKu84",
-	"YE6ygTd+oELdu54u31lQ5tap0k0NjfJxZl4q+nCrw+aWQg1xB9axdX5j5laPrENblajHvgu47C7YO09D",
-	"hyTLOPxB9n4y2k7k5yD3OECrLO1s1CqOg98R8YBagVEhHJrOEvxcVliVYaZqxXnUoVWHR+8y89N3jTsI",
-	"5i5OAqZTWk95a1mUmNIZKTR0Zfm1qwgJWuVbDk63Z3MLJDWe0A7c6VsEkk6EpVL0nCpBc3Rhb4ytQ1qv",
-	"YTKCdE/r2afPeyHt1L8Ke82hq3vix2RCPZ2bfBh3SKVLqEozG9WoV1Y3Iz0TeqXxZdxRFtqmIRPLdf43",
-	"IFHcw7EiIGSMzy689onhIlN1xT2iWkURUWyg43jCrFIfbDTSPZFZbaFACREH3zKeMLv2jTKU471T1XIO",
-	"p15W8JhfFTgoNMPB+/Z2Ak+A1+5dSjypyFGiQ3SCTUVfPIlajb5+4zr46tJqo0ls8+zhxnYA3n4VYlng",
-	"5p8NnDyOi0G7EnopnK0ceUKXf+0kz29VzrkzE7Qb41u+H28UKOJlHJnnv1FA25M8v2PpJgkYt1X+14Eo",
-	"N4PRew9OjD/o9WxpGJTS2y1xTymYFlOOFqrGr6alPEfxoaibukGy8niC0P5dDoVf59/B39YgYny5cL9I",
-	"mBV0d8errXP3jsQI4llRoRPCWLVYR4Zm7DDOKBd4VXfp3TEabWR1aKreP1RQtK9ymkytBKAfLVTOXpPG",
-	"DWXkFPM5yLlA5T/lhaJoYlWBu4j9Sb4SK9bKqJUtcDCwMCA1KNuArTWZB4VweypQvARpOFsQFgoWAjaA",
-	"YM0vYRQYu7Ew+FgbFXl8aJCNKTDrWeml4CJdyJMwgH+rNcF8DRwFok3Np/fy+jXa4HZ5HYUIEKWTcIM5",
-	"d3NdxwVXCkPXvMjrlaiX1W/yqvdumyCK0oGnSoZYT46NXdEdeGfSahcH26HSOW1rw8LJbHcmzQy9lbCp",
-	"U7JlSCuyYg6Nt6x8FApqumqh37Fd48xV96SSi51ZxfhrukjkYGIuB0Ovg9InPFO7Kp3PsZcnp/8YDNe+",
-	"hQLXoGR+5hKTsFZfU6HwPqofW95leSVXZksODlgy5p7Nrh0fovB+rqh6WVWU6IAozFj4ml5v+Fm3mfte",
-	"cJefhOW7zjqow42fAWA/V+7iugWg8It0y+pVp6o/1vkKTV3iyek/hK6pQj2yGthdV8BQ/KV4vCdOxvpS",
-	"iUdH4lXxmGFyFJQ3n8GzGKqg5rpeUSjcMFQZQTQuihpRFUbLGV+vGIp6FP9SWP92IWvFbZCRlk6/V8tU",
-	"NdHo4CQp0qKdi56k+j447sK4fEba0GG7Wj2tMhk14J7H/Hsq8i5UXbtMGHqMZL56WXkAEiiMCoCeVb4n",
-	"3uqyFNm5atwWI3ozY3siLAxBkaF9nOu1iQyun6I6p2oQxqIhOANrJq4Z9qgrPwxYBly69YNG1H7HNxAV",
-	"Y9Ui13SXysg+LEvCtgyGodTlhL/S9ZK6nnDlowvKfWbgUy6T1/OyesZ9wXI844bi706p0fird66DjhKw",
-	"sF1Clue6Luxs7oTGkEVSYSENXSmvNiA1clzpRJfLeSUyJ3yMoLlsyNGwzd8ytk5gemYupGFJZQ+Khkio",
-	"GWLkyrTqXDIGPjfBmS5stluJUusLgdX/uKmOPfLzS9qtsffBcDDPH8LvM0n/PaB/Dg+P+I+Hj+iPB9/x",
-	"Nw8PDgfDwXhSrxa25w4SUb/lHunTq6cP/d+nfz2J/z6IP9BIwseHj+KPNCr/kcZGHx/zCD+m6D/kzxpZ",
-	"UnX5xdLrb8AOPfqA24ah93IEOsk1eTAADhmMVXJcqti1QM13bRD8NlpoUzB6bGKTajUtPsBPyyn9wZ30",
-	"XPhTWdq3rg34cLqchg9PXVublkhvMNgFkdwHZvHRzgPNyqShbk+cVIErS+teNI4ZVYQb1Ll4YVQpH96G",
-	"Au+E0gqXij/YdEcQX9fTFkguHt6Mb6FOaNS8Xo3qZbVb8fne2voNZeptmvrhnYltm2R6WFyGv/mtVI8/",
-	"Ovgk1ePjFbRau8RDGMDhXezl86JUePOajaOB6xFvetMU04C7OjmtHQP+Yt5bZ9omMc/lh3tjPEePvj3Y",
-	"/+67R0fxt/eoWJ0ZHA9IKh3sYqOg4Zv7vzIQZWeYU5OpFYjMMFElBTVF5b28wDgLRvWo+F6Fwiw50PGN",
-	"4VrSSqWFIrzb9aqU2OfaWdwCeP/iqce6x+c7EsSLfPf08E+kJG7WEb8WHEzaPSEdKX2a8KOzZhnJZWXC",
-	"CESt5grQZjEEw2lCSIX1shIHj8ScxSaPyZCCuvydIL9OgnQlxRa1Pq+VIdHvjqhzjfN6hy0MP+1ajpy6",
-	"4xXXBQHRtOmIgnV34dPoUyLu6UoiwuuAkwEhXlyspI/POladyckMD4BvedeS6g0n86mf9VfgEwqDvYmb",
-	"GdbsdxfzOgi/pShgJVlfbQQw9HY374bWQcgaW03Kzms8bLiQI/dMraTRlRly/i86VdHjXOvFIgpaH0Ie",
-	"cITC0UbvK6xx6H00NFFUzkD5x4y+2gPTY/Ynh+djGkVR8RGvwONXdIgFmSlrCju32uNWsWEMCxml7eHP",
-	"LtMVURLqJmmThgdQmO1R3QEg8DaKkvCi+e4/aUUU7hy3ozAYRdDVLyMl9WNAuP5dqEhxz2zVwd6d1TXV",
-	"Oz03GKbU61xadQ9eHiSn/TUFYTLddogmfJi+mkBLPknqcnORku6cLijYJYuqO4LmOSmOQorZagEqmS0m",
-	"snS8i/CEgEH5BCiELnOV2OHE1Xp5PiOpYtiQSoZUlU3U6qouwHg9FLVe0h9mJhGSM4bCHWKGtfPgOdz5",
-	"BjakG0XudHDqV0hr1XxBKinwNHC2nC7UpJiuhAxjH8Yj17UYaztL+snZmHsXksXfocXPACaAs6pk6Hr9",
-	"dBirFuZrcUbDFnmsSOkJ9goz9sfK0Y/Ko2OTyg/rrrLO5yiBFElV8no5pUMhk3ZtBbivENQSW0N6piQP",
-	"8KzRd3hNO+VUV8LAWKWT2wuPQ5m+wv9Co9xVxr7z7EUeVwcR0toOyfnoSlJ8bXmLKfYGTnyaTEmCxi2k",
-	"7M4KY3W92kqJQCdGYdHMhctaAYKjAmqcpDuX9QWRJf5Oto6hyGtKAZKlqrkwn4N8t9qXBR76hC1qF2mW",
-	"9FIEnanhDeTPpZyDdGy1h79Guq5EDr7C8cp747+Bh/XkImlu+SvPfIuAihF9Tlim2fKoXNHAgtRp91vP",
-	"IpfT4nxZK7NzncujrWUu14Q9xDF0U8BlXJtABquYeXBxLxIilFFnCFat59cSB1t4EFW+eXCVvuoagtW3",
-	"MAAS2xtjwBgNWoyhcFkhGUy4kS3VGigckpledqZJwSK3dYZiDr7Mw4Ojb4++e/Do6FusfUFfhnTUorLq",
-	"XNWpwb+iJqJrgn3kcEzpxHYNZ6ELEgoTPrkHUE41DG9/f3/7wHpVp7zLe8Ed6c5aYbQavxtOgtGSuZaY",
-	"eW7orhS3mFs1BFf+uGfZdV0R68vFq7+fnfniyc0Qu6hO7kJVZOLRpivT9qUfwR0SV+ikg7zCTL6QauvN",
-	"9b1OoXW4PONtTSw9PnGXy44ddC05/BhV9a00FryE6XTkRn62zYiGKmslZqqM9Qqa5XUiG99MhSnmy9LK",
-	"SumlcT5QEsN0RXnYQ58aDt849G44ZMVkhtnOrkI+qracbOxzx404VxZxBD2s30TnSmQwKUh1dlGLM13m",
-	"qobLE3/ipOtce8RxLLKvJxd4ieaXhdH16lgUVixqtkZV2k2B+iZcYSsvUIG3mM/CfgqnzOjxz2hZlazO",
-	"LKshvKD8ug8pugw+8rPDGCqGZpW9mN57BYnSmQNow2p6vhGwnFbqCgY7V7LiyuoYB4VKmJ0VlN+UseDA",
-	"7SB8dDGF9wojSg0G3Axiea5gRhNbIuj2KgMxw4TM+Yy+jY29Py8Rhh4JfEXJ60ZA8tCEJml06JsCUacS",
-	"Ulhhs7FhVx1zosRY2SvFNQVw77+hVqDmi6/kjYGiLi52f1/4B3A45OaiHXeLxYnwbOU+2j+iNXAhX2GN",
-	"E/U35IWCYzC4s4JM2Hovo8nBrbKvzjoIsixhlXXJoAWkq3zy+J1bm+iWWq3u4APvA/I1eq4wKFu5vNWJ",
-	"rBgqEc5v1Y6GARIREtvZiXf6q4xRXjeFqJxpMa6VvPAbQj4kdO7KeQCJgGONaXpL5hEvnpKtk+CrsLss",
-	"BXeKB4UJfTe7CrQZIMvX1zcDJBPWYpzam6yenn8KQBxcuyuEj8Up5/8GlA3cXfwR774R/J39yV94yC3p",
-	"RnO3pBHLKnhzW9ifxE+vQewdGeZ+mBiwSUKSie4LpF3QtMXpkkzwcMt5tBJ/TpH48QT7A2IKuFEKihPG",
-	"gxvCWzEOJuf+8j3xBlbgquAz00QyTooXtI574gRvWgnQncNEbmnqpFXq6qbn7I6CA4ikKnUly09txe9x",
-	"IRlblOW/37WEotnaOQSRb9Mp3O4FaFxC50W16fZ5Vvk1Py+quGYHEuE3Rlh9gbg/YN2GT0MG9CTx2DBQ",
-	"X80iLMQN5PSOGTZQeffEqZV2SVi40VHnzvXSOowrLizkSgf+CGf0sTTFRMBGq8ryzlAMpj+E26IwX+rz",
-	"N0s76H+dnBfUpqry618mTeVMnwu9tI2NhQ3qhv/jDQz1tVtbXa16wbgiSUShUc0tjsvW0UYLq5M2bBru",
-	"nXKL86LqPjgYB/bCY8o6xHqiUcbRmSzrWlWE7IxYUhigW05dIl1ZTBWFHdzCjjqzluu05AVK7O/aVm7L",
-	"z65W3Vp4KLJPc0e/RoUJTdkJDxbX/1g8VrJWdUaQCUrk0szGWta5t9Swz4PWkHMAQlQp39zDGLzl3AAZ",
-	"ryO/sJclefZe3JV7+kmg3k9/t22gVlyrwgQQzS/YEHzYw657pvUrpEk4AGqyrAu7Ghz/9L7N4IpqM39z",
-	"R2T3E1HpSqWc29jO/bmyM70BA/hMlaURkhk74ppdhawqDZYKYYrqvFTCFOfVPV3RwcBQWZafGfHdyont",
-	"tA1D8694LHdNe66fDhK8wlxGDDkJ9Ldz4HHXXjtLY7OXnswvsbPRXuoin3RHAJ1SAUrCnYl4HUnx09KF",
-	"C77925NntIdjyBFESZPMQvBMxoj8l8W5tOQazpZ1mbV2nZNF86JGm1+BmbqZ56J7MNQ99/soNEBkhlax",
-	"sRLTosIoIBxYUWGy9ryollaxmFStOgpp4mTfFPnkzu9e6AR7S5HTjwhL6q4ZG9Z073qepJ04znDwcP+T",
-	"ZXLF531Z1VS+tsR0inlhgjtpb+PpwIX03AbJ8c1CVS+eiic+TXIDkwzS/e0ySaDW+0SMGwoif/DhEtF6",
-	"fGOSpw0retIsUYTYE+7y+8ZwaAziCdTzomIlXJfKg6BezTRV3heVFnOJYcj4FrgAQEl/sH4knuP4m2fi",
-	"9uUKaJ96+l2s+FT+5d86VyB6uj5buH3ZyZdj6BKbQtYNl6XvqMCD9jzK4K6N9T410iMe7PtQn5DJX0pj",
-	"KZALlH+OPBtjwmXwQXGnwS/0cD/0SSEn0C7e5ZScQE1jcsLB/v5/4mf2KspauWhb9BnOC2MgiVyccOMH",
-	"jzxstUM2homqHLrX1SRxP2Oh+1ehqEXL9Kc+yPkCdwCCWe39/+iKbcJuN9vJQ8D/0f73j4ZbDOe3GQaf",
-	"q8mdB9P8SCvdt0SEo4yczcGshRtdJzGHfltQcrhWjfK75DWi8HVPS3dQZQJ+BMe6iXgIsod+tVccpgN6",
-	"sJ3bl2Iv98RzlCVC1mthRK6vKhCQS3I+U2xBYb2TB889vGMVnm55KYsSGHOrcqEsjRZmBnkDVyTJzpSH",
-	"2PMDwq4dbAZQcZeS9xpnfIeHgTroOALEjpvhJrFZlpAxQ3EmfVV97miUihds54ggfPH+r/DPx/sY2LvJ",
-	"nE252ly6Ch5u1ILj/SW0QZ81SnCg4tQRQ4jucdhLc30JbMbKFRvRihrNjh3gbKdWL57WVIQS9nFnf5Ce",
-	"jrpiF482ZIq3Jrb3m62Srhe0uZh4g3PvS1lx7bNu4DYOJtcLw2sKHXlygWBxLMRaxFVsrA6ChnN4xHjv",
-	"NXPBYj5XeSGtKqHoDbru8emMuVOc2L0n1hDjuWwrVmCNOhNG1TAkHuR/CqOUyKa6nqgRLhV2kggPQDr9",
-	"RESKA+FYBlnbT+2g/4SFhnGi16XMNNe7j5vZrbO/BACyLNrroRgvLd17+K2JkxfqSyBpKkH5WjPZoMgb",
-	"5dVXodhkA5DdeRLgdZbvXaQBi+yVD4dLVG16DhP5ne7umO58QMQmPnELxFkqebmBLE88xmlAqxzzljgQ",
-	"SR/gFwt9xO7o5h2vBFI/0SOYSj09whdeBKb3rYsnkHlAC8dIVOTYeWEuUsEb0NWnvK0bgJXSycC/Ucqk",
-	"5XWk6U0FrAB0kSGqKveQRja4wEO0Q5MwXRy6q7TOWDjdtPokAIa4l0McrV4oCjio8E90BPjqds7768xA",
-	"SFcpIsMRuMD+61PasM+jbg47EGaYNk34t0uOxpnnw17cmBO2Cc5YvdhkZCd8VHfjRtfrwlnR/X4QyVGx",
-	"fqy15e/fboQnkJO/DlJzqTa/YX3lVinNZbBuNbkorHzNjwd2BZbCoc8jhCtU1wWCIeAjV3wNo7GGLKv4",
-	"FaOmgKo8qZUlc+pcmot01XG05qpTN9ZbvFZvEyCMRpn7YXam8rmkYcYN1HUeKqA2+L6oFSc9fC2AYt5K",
-	"42ZJxsRd1JfYZKMvVV0XbBLsstSQROBh8DHjGhNJqe8LtcLwIggfbPzMY6PU7aZ1p7kL06JklEZVXRa1",
-	"ruaqYuB0QGoyLnjJHwNIf3HGoL9AUpIqUG7OLtSKgMSpU6pdIx37/dnV6eHzwSw9jGS4PkfDRkYMR0gc",
-	"nh8qo+wbXsY+CeO+JJBadWL5qNWgf9T9cFMvtA5dHdGvN+mLpUXtCo7ymuFGX6ka6TSAJ5EWm0iQp9e6",
-	"hsnUvUO5US4v5YgvCjk3pFf5YJFAE+NaX6AnnGIXu2uLTNRm3OS75IKO0pDsujhgkoBRP/s9wXmFZzZH",
-	"mCFeJoqgiNjnG88Vr4EGGqNiABqaR2K5UCvGFcpVqFzPnJQODMLLEHdzvtaYIdFA+13qcFGEeXwCiuxx",
-	"Hwc3SLwWn9vf4W/SwLQcqrC0bu37U0dUWRQ8f4mQOMWm6WVl4M8LtfIgIsSD8Fc99aAnUdm5PfEMBUWi",
-	"GpT8dB1jxhfMU8kdUlQuxp6ya6gzcL4LAnUmH1TqQt58dQ7jSiIuUUlkP8q6ImxmJXNVG8D3Zy+e5DH7",
-	"4sVI53vib8oVcRgrH2iR+YDnDAqK+pRcWBhUQVoJ7HEYAgU1IOq8K8pHdW7wZVXbYgqUnnIH0bXRPDZ3",
-	"EK3k2qfuPnXIUqv7fNu5RTYTCOn3GyTIF2GJrsEoImsYH/ReSEtwpyxU7SSbwEVTN8BbfAiyee72Emj0",
-	"0xWWxdzsC0HAcMOJoUWuo0JxO86SRFX/NyAuN8znEZ+O8nzIg205AMpQZT5DqZdpCzzuHKtozCrR9lR4",
-	"b+bQhV+wM9z//rMuKuOL9fDLU1mUJg52ZvWsrnXN9UgbNT2d8ynyqdItE9r0XdCCfeMF8fhyoVg7PY36",
-	"rTT+IWBhTazTiJMgykvbDvbz1wyjR+D7ELCWQo8m8n1JW7eDDtfSrprg6vjPzvDqt3/dNCb3ie+auO8T",
-	"aGXDdeNqg5FEQ9HKoazeb+3W+RSBsNFhVjmeZitKJQ0l3DETbmU9SrAwimUFxyXoz7pKMsmdbzhvb4/M",
-	"ol1isvWVoGKjAuGUOL+UNpFoglYoEh+RhkayLDM2rGITnC7i+I/eWSJ+vSbzUpmmTiEZBkRgMBHTjjg9",
-	"9DJRGGxiOPgrLZPyBdtpoe3Do0J8q5r/8mE0rov8XI3mv1j7NTAwN/ddhOYOh8bvku12yVbP2zZmbyzs",
-	"JSJ1n32rzAbPbtDjMHcVU1WSYoM3oDT191gCQnPKOdiHCy5/icVZGq2Bea9gwFwp5jJX95YLDrrgmppq",
-	"LGZQOBAGTDI4SRR+BBJdgiKDmWUNLuG0cycfUbeiUlSySIxJrlG5l4547FzznWN1aMpDxJdaGg4Vokqi",
-	"uABoDtrjKDJKlsvG0qiRgr3K6NEN+fZnyqkKt8JZgN5Hi3PzS/lbZSy3LSHBBrzDO6PTpou/trWnf3Nm",
-	"BcsmZMwaHGMH35Cxkb1/N76VyL5hnPduznU2Uw2Eeodtx3auk4AiDnzj7/pUHAhdi8NI5o2wdWP4mwAo",
-	"i1A7c7miE/0dVCBGIeMA/oJ1MMJeFRMlMrjW9+byw2ghJxfKjrDEB+EukLI013XCaPCWZsmZHXeHt+Y6",
-	"+NSnzUH8b0lZ4bKm/PBvMi+FlyKg23clobTKUUHdZ1XlnTmwiOcVYsBCacHvHnz33aP977oqCzZJNYmW",
-	"4zbEWV7o4/2xUyDS59LtuRHLhbBaHAz396PEtKKiAIEhAnJwmyP+OUM7ApnCq5V7ibJgCXxD10IvrSly",
-	"5by6CMQD6zcUlQM28ZQUgVyhU8i1OJPGQzY65cFoLraaod0lg6HCS52n9jEuxF2fWfOZDi3dj2bLBZmO",
-	"+nC7/Zs+yQ7zdB4yHL+uA810a/qcZSkmej6XFQvXdZS5VqtFueKcKlfga+FfBEEdnxjhKc2amA5QWxld",
-	"Sw/dm5jbLsU7dx/jUmKfT3Rdq5LsA0+llesjKaW1TlWhTDgSBbiPB40+KgpiwXO/WMLYl1XxyxLRI7G+",
-	"FuH3rEBhGAbpn5tg2Dun6CykwbhX4Gk0WziKIBQx5gWvnkf7o1zfzBZzpZc2w1H41XMyg55Oy6Li8RaW",
-	"k/2mkZkZT1+yPP+pqvJ3vobaHbEo18En5lBQNH/VzZhg0790xnPX9sjXulGwhLLS2b6HB1H8Mav0iJ8Z",
-	"q9pkf/KoVY5YCTKUEqswG4bpcyY9PnWOhc8RoODoE82L+A2MQdY1DYEOAU0Jfwa0z7NwWr0IXy+reIZ7",
-	"azUM0WnDv1J8pyxCOT5s+0vk87vkKJPjNOq6nbRcK4s5KJuCFJ/i9+4CoOdb6SZIckJyzvUa5GGgPLQL",
-	"VtrC/4ppkY6Zhe7euYFtsZqcMImjjSlO/N77ZBAD7++U/dEy0KJ06lahDAltYlzEEtHm8ViMldj/Kmox",
-	"0WzXie06x3FT8msyIoCigNBOOpNE9Viac200AE2Pjk80XHqvKJsZC5vEjuym63ShnUUx6UurXP/ypngY",
-	"nwLlAj1QecNS0Wkw+M3Y45KQmW2qihAsbnL5XBPXonEnbEfFiYNnFvJcxXGIOAWwzcEPQgXQmyNvWnOg",
-	"uXBbiPHSuLgEo0VhHfSMmekazPIQs3k+o5ruUS0+WAfoBbsLOPFyfWG54iVD7JJQrfKoRMdEhVg/3wOf",
-	"5rhww0Km0T0L4093NxJO+vZy96ZZwjWKAOGV0bW5/7/vo/Meou1hkX5493IooCqnEtn/zvDJ/3X4mN0S",
-	"/+G+eJBtvfwStacG/zEYfk50HS4yu14njJJDWT0jCcLWywqBSciFVZjoBhyvLPDmfa83QXd4n7gmulaH",
-	"5C18Jr1EwGEfxQW6Hn139ODh0cOHUZWu/USVrk8hIWxDDFp8wax0PYxsXc6MCni7ffxsDBJ8EL2QfvBJ",
-	"nx/FQD/ksdRG+erTrmpiIi7iCQJ1seAMi6RyAalFcQBPkhPhGO+S7palgo66MyWwlPCXUw6q5hVxJEMr",
-	"dJ3iT256DNlIrl+n84Q4OdydkKjawkBpQTNxKQZG74a14taXXKQlioZZVnTBEfaTS2fA+SWCXGolrYLJ",
-	"3pFtCJqGms2fusYPTmkD8cXM7tY63BIWFqHUsBfDG1rwHp+rykaagp4vilLtfR22cCIkTO4p1U7nyPPM",
-	"LQEqa9EdsHbooU2GVdwxTZ99Dmsn99snYOF3+t7M9N8tKyGjYaGWYTCaRhTVolGAIqLhvpVFEnEMTON1",
-	"IctuIn+H3LsSy8pIMGjCSw5LyAs76D6gynzN+pzwg0FlipOEWtfIRM/dnZOhQJ3RXA3ZROeM4wmdPX/3",
-	"5pWYlHJpFFrPyEvhKhOBcaNd7UdYTUigaCQl0JaAGvqdwJkbNLw6oFCqW5IhOGU29DIR3WFFZaySuZs9",
-	"ZRe5Yddqous8lgA1R1gsVF3oPDY8tqZDy+SnIrBFtuQoWU9mWG1p1liZSkM2VIw3Fi5mzGeF23lZlcpw",
-	"VW5bKzkXE5DFTHsACX5Vr+6aXSHZfQ5+BR1vZli80B5DwZMBxRHiBuS6+v3KvuUr+6xe8X0NZ6zEGqO1",
-	"nE7JXq6r9UO2mSe2lKad2OL2GoDvCPkvpo+ZDIk8WIM/Jz0Ioa0oduuEnsSodZlQoaLqhs42/sej/e//",
-	"1Ol4oGPaO1STRM1bDMbsE2ZNh0caN6XfLJYbTu86MmeHcb/J2l39pAgsG+OBGtYGYl5pY/4XRSv7n1q1",
-	"+iqM7NeinWSCYX/+dKEWu3Eml/LSwZneLj8pqS0wtgZe/P9+Orn33/Lev/bvfT96H/29d3zv/a/7w4PD",
-	"bz/+YTD8VEHlu1ka9n+3NHxeseUTZtaQaULXGLUhJze0UnA2DdiNp0VZbpJZArKne5oiuPw+iIxyBLOo",
-	"NkNhjVhoUxAukgNvCi4v0O/nEIYTOE5he8hC67Y/BAJ/7ObxVUg1XL9ybVkxSBgD67+Ou4fWXkg/Azyf",
-	"U12fK0oS9b5KrKx5+8INGJSPnEE5WtpKJWWZL49Kbo+f+rl1MFO3RXtfWfAAy6z+jGDswHXEnY0F5rQP",
-	"pYOmvzFozrnIODfPOPNN0mAj2VrjQHLcO8i5LorFAtgcJiYC+EZhHGeLvPFyUmuDUcm1NDN3yZXacAcU",
-	"XNwhnC1qnS8nKicprKEBu0g0GPd5BRuJvHi88ghq0BINn+MXbLwKk1oRwq2ISUgs5NKgCY5yk2GpvuFp",
-	"udwgGGdF1VinS2AMcDUQLkR8XGP4nw2+IvdsXhhwO+VDPufNbSIYQbo9OECixWGHnJ2etnDBnbXRwoXU",
-	"8kUwkdsXPN203iIx9BM/Dz8590qAu/+bJzGSC8DZv3Y0dtU+on6jyMi71K/wDz17k4CApLP/lMdwl5lC",
-	"FHNBPW3y+/MLX5Ln3/jl2U0bcHPfbrrsYM+O9mqCaCty2silA1inDpx7P3wDTXSaDboMl7Q1u3Be6uyT",
-	"i/k8x38n86Vxe3NjGT9mJ7maFlVBt/vU9zIMSVFXhBloPEgCxSPBp0COLDYtTWfM8pdHWXfE1zbztK/L",
-	"6nktkkvaPaMzCwVtTCvgqVHmaY0FFlaUEuAiZQjEXS1cXbY2VxwS10zYSpHWmW1Spbc+MVEcRsKbnTSs",
-	"fmri/lKNq42D8DmsrLufxH93PKGE1XPTqQ9pZ0cH3x892D/aJv4ou1xslWsJgtbVheMyHkP29StU+u1M",
-	"rdC2mWthtD+ck1rlqrIQM5K+drD/u8xCwQ66MVqXi88ktTr7Dq2qC0xR/h4varGotaV6KddB1gTLwAgY",
-	"S7fe4opCmLWaCIiuQNUzproW42VRYhbUVNfzjmjk06K6OMPu7nI7fScdW4oT/tzgqDgIWEbYg2voJPhW",
-	"L2UTnryBqjmMneBcsrYKFWL3xJnG8pAYpMmFhKBP8kNpYZSiUmNK5qJU1qraDFHMZAxAqP+vsapPzYKo",
-	"61BcFFXO9qtugrpzYtqo5sIAvigld2dy2hTe3sDxQ6gUlVMtReIGiBMXY635sPdPG9cO23RHQXXQ9OeI",
-	"a8cpbaC63yTQig8uN7Sh12CKW4LLnxDD8SX6mfUNHZy9NGIqa/hnoY0pxqXXUcAzMcFARaiEXxfWuqKg",
-	"8EGxTw2AjDKg74xCRqUlsGWhXIkzYo5UVcIhC+L5Aq2qonEVHbHuXwyd3/J1fY1Y9y82cY0h89jjEwra",
-	"7ULOifBJIu7tNsi/k+es1ldcQY+K0jYvW4enuVjW5ypjlw88RuP2Ki7waeiRg82xhq3YbOUMVk0nBDib",
-	"JjR8LYsmEX1/xRy546e2ZsLs/q1smbty6A5LZp9SO6AFflFEsP+pr/mvxdq4O1EkbY0xE3ORlFxfoUZm",
-	"FGEDV+rKy6lUsgAIyiNq4cPgG3VXbgi+QsjyoXN2Q1s/vHvJznZqCg717QRufkr6/VJti59TxPhaRenP",
-	"bEe8lhiOESM9rRP07I3sE/Aw4nW7xjik7jLKpAOVtdKRqwyPNz4vrrCjmZ5zFWEfLksrlgMXwTpYOQJr",
-	"LCt5KYsSlNwuqwQvQH/Mqq3wH1bNF9meeOOqQPLQLZWineg6pzKP2tUnc8AmQxa/ahTVOOovhXqBAT5w",
-	"/L9QCCxa1I22GFr2DmvMV4B2YTzduAPnKOl9L3iKqDBet0WHCMfRzF2iFaBOQDSNWBWlXJjom2kA38cx",
-	"RZQKl/zB/n7Y0X5OPnw4OtgcR40RehhMWK44IE8FcK8CUYt1jWFTY6UqIXO9sCr/T6E9knAbL/zh/oNO",
-	"UxT2fVdKOjb+WcxRNK2NR+83bpJyG9txOLfdhz1095hyW8mKLpB0g0+8sJtTGj1l7lZ7nIY0gsEnYJmo",
-	"aRPqE8dXbMRwoP6/YbZTVOfDVh5EgI/uKtisFqMoYC+BysRssUex4KONrHFdif83FwyDyk8LBDsX79mO",
-	"R6Jn1sLD/QdM9EHe+cZEYlqzHF3aaHALFH/3Mk0vpvq1GAC2MMn+Ekwy9XIttyAYB4IWvxLqw0Sp3FsH",
-	"CPgBBAP8K4Btzwtr1y0CkQRxS7p/Bxlu0P556+PCP4tSVvZWLQL33v96MHx0lDABwN6c63v8JY3/NR6H",
-	"O7MN7CjZ7P8u2XwuC4G/CCJTAXn43c1/YyHpvvqw0LXdakIA3QWxX8Cx1sQIXIN7HApd5spYApgZcq0S",
-	"OG0+DQ+u/kpdwUNeA6KRQOlsWfkaYvwlJesQZE5DRSBd4nwJDkJRSmMFofoXl66EbACoiTwzwF0KI+QY",
-	"FViQn6RtwhNMpIlqHPpbkTicqNVcN6weodoRj5hw3KVD/5n7GfGWwu+lNja0YbFKgZxL4HGE7grPU/lx",
-	"kf2/e7TD915qYzMPlYxz1tOpiSyx88IYD1W09v5f5MKE93GPxOE+t4FJV4RgHU0GwKxLtOx6lGujgMey",
-	"9o+g7omYgWf4+i2Jw/0eJ6V3hxcQKmmH59F9t8PztK4JgT4D7llmTKtwNDJaqVeuYM9C1UjOeyKbmMss",
-	"pmpdLueVERm1ng2p3AX+y6VAMgpmGxU5fOCzyci1qppoUA4yh1ZeGJFZ9cGShxIL7j06yriS4LioZL1y",
-	"x3tPnKkP1vnqzaJWMjczpSyDCyEaFZofdD1fltJVHSkZu1sutLG1Xsw6DWTworRp3WOAizYYDlS1nAPb",
-	"c58n5hJY3/rtCg/eu5Q1NB4xyufYyf89ffP65WDY+O7J6T8G73c1semJVfYebXnzRuTZHA9oGRNOgOR1",
-	"OC3K3yvjkVakr6iEbwOxjRIwNgrBvXBpZXklV+ampR5SN+vOaN6IYMJmQNLi6cI7FIysBpMmQDU4SJqh",
-	"veHbwJc3w3xL7KgJ9Q1vzBd2tQ3z+4mubFEtuehfRkDTmb9ZMYSBzIyBCXKwQ1YBb6EblysAam7X7+KQ",
-	"Cv1kzDYLx6vgVWaihLftkBygsI+yIoMSGxnd8CXUNpVWZITo4F7bE6+8xIIuCKwUBKXqraovJSVyQu8M",
-	"8YBQhN6w78vUkzmU0fcOHvl6q7ArtPXeREqDCqh8z5c1royulAllT0gweui210spFfBM1MszNOdiWdWN",
-	"LpBu/PN/80v2RzRzWy0mTL1UG+/07N2zk1ejF0+P3zx/fvrsLAu+IKDlQGNOT0QxKyDbswi7qPVEAdns",
-	"iReWk3UWtZqoXFUTRbjR4YqG3a2U4tL/VNQtk2aSpWRDNJA7gzrWACUtwGXYFJiw7+Dx8ZUW1VOHY3Ve",
-	"kAuw7rxw3Wy7PFIH+4dHSSz6lkADc2kUDWM9wK0b6wN4rOHVzBkOlLFdY8Nl6pAFpJlEkgB9gnZ3EgTe",
-	"4Bifw9C8IPBaXfnv3n/cCUu/Pzz/bw51f21Of9VXiFpKOKbM9EJeWuwvrXSlsN4h80I8UOnD0jEt6CA9",
-	"n/1oLj3m8EWUa2kw9a+wwsCnFRH/DqRwN/LhNesWpGp/teRDDAndgFuMJga2vMTiHYVrsMVBVqy4N3xA",
-	"7rIjMBm05brrhySbJSU3uXcTttT6XN2aUf+ujJg4ys9jxcSut5VeNuJK1YqNRflvs67Su5YljA35W05e",
-	"b8gP+MWoEoOpsR2i+8H71IkyKI93Z9gVl4Uz7zHMEBYjVb8sZemVAbNe+3Sil5UdCr44hoJvE3xOQqFa",
-	"KiOFqVqumQA3hq4ODujgbvlqMs4uCpqkabokvjFOeqJzexUJUgb1p39pPRdFNXT1UuMoElTRJCl4quZu",
-	"/zP4jrswviWSq8wb3ASDnGTuEjlUazQY83kl65yud9aPvFazwV94Svv1u87SDk7INbrLwPckikpIAXaq",
-	"UDDXh63NtdX1HoesnVRC1rVcCVUSGmVhXPaMyIgIfzp4nw2JnB1E1wE0VFSufAySNJT+JhIyCzUpZAmu",
-	"t1pOLAJThVaLSuR6CcFMvyw1iqM/Ov13Wqgyz4ZxoV9RWKPKKQO8syjLLkCwZyAdutK+QvIDNFpDmpm0",
-	"/C3YOeulQoPAAWsUeCnjN/vQatNq6YkYTZPZUxTick6BzxgUUtGKo+hwupD1xaJcgrfD1sUEGiisoUA3",
-	"QlALj3CVAzdU6+ufw8EeMixDXFUVFhc3NperyK3B2G2dxcRUmd9QR8PbidlXUCY870Mqcp9gyhIsJmVc",
-	"8HJelGURne20QllUtiN65HA/lscP9/GjE8kP+qgVJ6XRnj9L74kQxP6RCyEr1lPveiqMmAOgJVWzB+6m",
-	"OaAtZmh0SDgFUxtVdc2PmmlvBU3huy3TuXu9gdlqZ549/Pq73gDCy8n5ea3OydVaLeeqxthgVXLJLzi9",
-	"n0N5INkmKjHdLdOcojnYJYLFrwD5s7dTUbllV/KcsSPi8F36Csqzw4Nc0FecNFoU86VxBUAorNPfad7z",
-	"CB6qKlUwHUZ52pjRliANDMCmZETDNaILE8bZGVztnF6DzUVbtzJK7L+5oI0CKHCLYcXNTSziDgZBBmza",
-	"IYIB8Gn8MCT1wdItHHncsj/zRQy/oi9XLhZK1gDxS2gihSsIs6mQ8y+7z2aLIFShIeUOalreKY9tUHGC",
-	"yb5hdw76BeKHf5sKIJ3t5kw7CkX2jkoD/mdVJStrekWm8LMxgAZIpDIGcFlSbeOUD+WMu7pDqqEuNiVV",
-	"8By+JIgL69fF7yZ/8/66WRG7ZDQYZQwiti8NSPxjiS4Qp3XG4LrWr9836ICZFh/WkhyG+/v7YZH75Dnw",
-	"w2iKbsTJSh8Xm+urqis/gdbqjvITqPHPkZ/A09pIxb/t/ATrNrbXqYhC7+hFc/9X+mNjhsLTwkwcgkaD",
-	"vB3yl6dS5G5XReksVzknChTWuCNkhqHALz8iV1F071Dk6rKYIKZADc1MJspQLh6x0LHsSklyJyJKNnJ2",
-	"I3S0RYPvSpfwB2U3MxA12hk8fphmQG752NhGjbDdC3d9yGH3UTIiBTzgukLQFAc1RKlNFOyHVl4K0JSW",
-	"MPM6UyC4399TILpSINzGVGFFdzxxWwBdfRcevTUSGeBjh8DwF2XvhmD3PweL/kqyHXZjuVuSG05Yx9+a",
-	"nfBSX2GmrpBEGyKPmHKlmZckMxG6SKQ7EyHwyJCJICdz5bSxZiKCjYWL7akI8t6/3v9EyQj33v96OHxw",
-	"sDUXgWZwt7kIu0ox+79LMZ8vF4HZpa45ESfimdeRhfTiPt/FvfALYrEHv5gV5zNvtIVDpCvFtvo98cQ9",
-	"jdYSeqQw4l+q1njX85FnkUZWF1iYYyUyrBsCAdMYgA2x0HmtFwuoJ1UYMVnWtari4L2DfVIsnKCFMdsE",
-	"13hSrTge0nXAYZdyzNpFiOssE1g8Z3rB09jGRs5mbuYwJOhNjFeotjjlKOBL+bB/4ICFyz0nzK+03We8",
-	"ahh+Np0qGu9zyOBSvSxAVi8GvQ1Fd3llupXuYAjeZNqkOgxo+22adQJ+ql74wzdeCcmU1kDBLVR05Hex",
-	"8ejFffaldPEAOqCW3TLK2GIuvfPS1xfnOzT4xx3kB7ILzleUldjfO/hf7mFXlwgMomPlk2ZS5/DM+Xta",
-	"x7DHcQnRilEWrwtZjL7CeL71wMWv6hA9XpoVL1XXxYq/ArCpKXyG2G/8ALm5eqfhzU2jm49M49qcFWUu",
-	"SnWpSo6Jw5fXrIx4EdpaYYacQb1fT4PRwO1bwx9EKj8pTHwzlitKOHB+1pP1fAPyFoVy+VhzrJhS0gHl",
-	"BMDofAxbVwrB2jl9XOsro7qO6jotcqaUYwcLiVc7LtWeeDMvsAjkVNeeC9JPHbfksmrHKd+Gh+SL8nzg",
-	"0r5EUtrm9yCC+yoAgYhs3CaDCFUrdSuntMbYmL7iLeJxfWMQMfQSzNuqBoEDg6kM2JqcuAEhGpSwA+Yp",
-	"MVeyCpX42NxdabGo9bhUcwrpwNbY7WdC9Mm8qJZWkUmwMP7nGZxIayh3Ft26DnAXgyicNIDAX166xC6G",
-	"BAtgZjAIXSnE8vWRcJWOsxKxWxZQi9pFmBQVBA+BAGn2uKOOzJczt753SfKuj477jHbpc/poaAQxvboh",
-	"I8XOFGR1OeNAP4K9v5DG9qJa6jyCgcPSqkNXJ5Pp9ZmDsKfyMMblPe3vuwbiJBuDF0IuVyZY5kjkNGJW",
-	"QAsrZ4n2FZlr9TOFORRTkbmHVIXlGfHO0NNpmojeygYhbbw0aOYhiDKePU7cHaxWqsaWYCmYdTqU6PDg",
-	"6Nuj7x48Ovr2M8YUNVaozzH4bXl98JDBgdh20jadLDQl9zpRh/uilPU50PV5rZcLkq5mEApch2IgbGAQ",
-	"f6Yf/kyResQuffFTeLHhlR+yss8yna7X/EDOjLJYjsvCzFQ9jNIzZYC1dn34EujUI8b/MtQcDfFHuErM",
-	"AoErDMl/Q/at5BiNnVP0dbkSco6ZQjMl/kwz/3OUDxl+bC0FrMJcSbOsfcwrZjdwMDKfPZcdWp27tFhk",
-	"R8hf8Epz5pukuf8H3L1drf13r27RuDqOJJKcY6xUMuy3rWa5Y4MuTJh4XpgLpj3Y/bma63oVHd9W8Z4d",
-	"JLuoll+vQx09f+ulSP8RjeUOaS10symGJZrolxTHctlYo90wdqN3r1+XtEkE18LmDxuwi1MpdPrJcfqj",
-	"+f47ofVfxvt0p9VHQ0+hchTndtShAqkTxWVRgk6Fr/oikqnb7ssltLvgZts52dflKL82+XVWIg0tbqpG",
-	"+sIaV7MUw8RRG2xgGNhZjeAiQC0nb19sqG5y29VIwwzSFUk/F8V/qdUDwnp8Ds/8Nc7m7x76tXoC1+QD",
-	"2LCaLOvCrpD+o30cHP/0HgzR+OgPRtXui1KfF/Tr++GAStV12dwxoK5yCSP4bE5ib64nyznb9Zd1OTge",
-	"3JeL4j5M56qozu9fHqAyxVNpt/2WFFbEO0Ywuipn8xEsSaHiAMgAadpWkPfC4XVurOFWZFQHoeYrssqK",
-	"9mGFHSxqfV7LOX2Plp+oF5dRlMhxowhMqh/+x5MnL//UjNEMUZmhNXon0diTzWlAccXJEC8PZjgbN+9d",
-	"5OuDjQxhWKNQVsIlM4FF21pVOUbp1tdblNZaO/37S543JmE1tosGFeAcqeam1QGycEVF4qKu3i3T/bxi",
-	"o2La+Bg18FcyKA7S2ZR4AUbrhuvYWDZSM9ff/lGNxUxrKGs5rovckyRVuqQZ5aosYBVo4qzIBsBIhvVf",
-	"Gavmjb1ylpokOSyN1XNVu/AYR7k4B6R7Lv7DeZWoq1BGJXQX7yIH+yQ20dezhDNQLs+LilaGyQSBERyg",
-	"r7Rwg9tiHq/bm0tV10We3LqXenLB5xvTnIwrnkqL5s8cCCyCwz0tdVdU57ECHnWIjSY7g8FbfaEqykRD",
-	"BsjHEN0oY3QhNds6L6pEWyfh1SFIQZBpHRMPcOPWkcac4g7awzxDUepzRy6u2sTVTPvVvZpJGzcJ7yAv",
-	"/XAPWKWu7jXu8l2v04c9n36l7EzTVXfY46o70/qVrODQDR72GdGLyqq6kiW98KDX5ftaX+FVGpfqPtg/",
-	"+u7ht4/cl3qhKvfLowffHX38/w8A",
+	"sXBEHEWTl5wJWdBRLmqq8ZN9uMcf83vwEKf5TZc1cm/4yhuc0E8ADdB7oIDcc8F1e+L0Sp6fq1r88EKY",
+	"mb5y1RHQMlxYI8xyPpew2yFihrGmz5U14mj/wR5MIRw0RrdzgI/uKdbjW/EcNMYqoBjMmY72BBXc8qF2",
+	"kbzmonOwN7z/QcwSYMTA1axrXXPsBiwiuARE9us/BxOdq38OjsXe3t5Q/NOJlPzNx8wRI2VSGgsGt2G7",
+	"9BbH5tCcPe3jLByutdFzRWBTPHdfAtAJNJJgNWEZFrKWcwUTLLW+oAtyocpSOSEsXKhIFXBlOMfHVShJ",
+	"RtIR7qrhUhcwcLRgFMRz2VGS/UjG7kzMsCQSbKzDSKZwxr88O8s4uc4u60rlrsgn2pEAdpsqbvliZjSb",
+	"xth8aXwnFqi8wBArn9o7L2ibpGM+UdpyqyBUNvQriev+jnxwUKEfWFpd5JS9js5xM2R5jZhWg9UhScgK",
+	"rY9DJ33TMogMvsw4yjpAn7ITbE+cqip30K/eNonBIDMqX1Azfjm+ywuKq1NMRaWRCFVpFMf6wzs5Od6g",
+	"YWjyta4UtXss/kxN10paHHGrvcKGKmdYXo1pd6YmF55ieWCwK7DqxqqFlw2aOBJNYsaheiD5A/GqeIy+",
+	"44NHIEc5Wo7YVYLrEVX5RyhHvSL2gS58cc5XAHOlufxwDzrOouo04oSqwNY0pAYNnJAHq5GpE85SRlIW",
+	"xg6Ddd9B98JTGVwYmTeZws+4qfzKkCHi+DFfagF7PfOOEBMI5//dY7iMe29lDbPP2OAfOeHzIo9BdIg0",
+	"a+Xk4ZBiTUHSe+JFXJbNKDIbwUSzd8rWq3snwKAzzwm9sO7r5c1lfaFyKoW7UoRkS+VEGh4+4sq+RBB3",
+	"3yQIeEZ7sArah4f7D0RRGaskYtge7R81c8z93ePZcABfNEWpWJ/qGjKPwJ2tKQsuTWGmcbZhHhNnLmPf",
+	"lK44VRfhoYGf0+Awab7wQIx7W/eVixR6R04aIQnd7TVyWsJ4LSoxhZuJ+RhO6qW0oRYxAXfKPGcWuiee",
+	"OEBPuNaImfJvXvddOQAAuBeIIUrLV0OISBuGxFu4UAFFdWmDz8uqqjGsFxWaIYhpYod04Qy9mg87hzd/",
+	"LqT4s6XAvT8TJbNsCD9QQOKf9/5ZYbTORFUGDSQcjHGykJOZune4t4+qVWFL+PalE/qoBiUIAFwJaG+f",
+	"ntQLVclFARgfe/t7D8haMkPd476coPftPFXK4x1tcSrb0ZeNZgJKF0Is4oAaEkexZs9V5dMkSfLGE2rk",
+	"yjCID7UafAhA6kUlFMaAghbg2eOLfHA8+Iuy5Od8x0mTjh5xjof7+1E9KvgzEl7v/8wmzWBM2Z7SQd2g",
+	"rrFuecGx78G6H+0fdLXnB3j/h0ou7UzXxb9UTi892P7Sc12PizxXhLPJYiYtBK54fLoHw4GV52ivptGD",
+	"YgoicC4n1seCtWTiwfHgslCct7JIBXaiqh/jr2ISGuhUTIEOkMm7hgRmoqA8XQnEJgnoWxE5nDYzwpzR",
+	"KgIshcMaEGI9KqkbR0npaWrubwKrPrD9sImqOVnWtapsGHGl3d94eeU5Fag1q8rKD0KB1CUKw+4ERc5W",
+	"xCJ6fSzI6pytU+fb5Rp14t3wWOeruyBMDrX42LRStGp03eXJcOE1mw4IbSKai/is7G8n+x9rXZ1/spMF",
+	"b3y//Q0yC+etk/iO0HdavLPHuXTC3OD4+6MH3x58d5Q6m6hXY4/AwO/HmeOBma/xyCd6PtcVd3aHpNDo",
+	"p4MIyJtOHIIhozhE7rMyTo8FEItHrfT/W2Ooa2xibYNun0+s782nYxHrAXgbiAOrXfybMIgbUd1GzpDX",
+	"q1G9rCibN1Uz/wmovWYNA9zjPzlMF3LRo2csmeESjD1x0uTaY67s3ERVEBAZMlCs3hOvGWe88Eo+XL6L",
+	"Wl8WMAa0nlXC1ivS5TNQZbieAEXdsyUPlSwPHWY8SFfkJ2gevaf16t2y+lSXNPXGuEyf55qmIaSOHwZt",
+	"UE4rljepii/7/B1tf+O1ts/1smofwNOZvgJbDs+21MbJzR1HLTb+wm8RYfIDy7ywg+NBBYrzYMNlvuWi",
+	"IOLU1ISRUxXSgPFQn9eyedN3q21R4L0PphwSuorxJ7altqGlHW4Jfi/EXobzTaAurn6os8tilqE4ofZZ",
+	"VQSDAgbKY+S9s6HhE3Ra/feo7hFMDDSCLyNQwxSx/ECblJVQXLIQNQF8hor3B8scDcmDtGG+IPARYLeU",
+	"VMO2eCzpZRm4Bu3LOEv066yoTK44XS5UzTYTAGEK3IT1YPRZ0VqqDxbaKdHOqyq26pJ141IxCl2T80AU",
+	"Sow1Mxx4Qxxlc7QdZe2cTnHCJttvDP+G4JymVSfn9cmrZ1wsB9r5ZanqVcg5CoEzMRuKAwxi/MuHDx9Q",
+	"XbhN4fprRXRciT8iXo+5QlEtXQMLiD1+JLcANPVxmGYZYenvk0Fz0ONJgiOFtJk749kxgSRY9ptKkSVW",
+	"T3l14/JftIT+eq6chZ7qsxZVqF9a1IIiAIlu0SD+5TL/Bi9/iQLjTHuPHTvLrsvJe8vygSVT1l8HSz5x",
+	"gFZoI0GHklGWZSzHoMmUSi0FPLJ4LyLXItjQQkQyFdjsBCzjGB1XpQ63fhjDoVYc5rDOnGjZ/kLT28Kd",
+	"ojMOk0UO1IDz8Zl8iaOO/3SwnMOHj3ZmOGfo2nbWI2gd/ceyQCRlMA6jo1yazhH9snE4XzlPaezrVqYC",
+	"T8VMhTbya2EMrFadOyK+W5aA1vXJLBGSX1B0WFmyehMbwQTDLsMqU9meKLURarkJ6Tw4KNnAI3TMMLIa",
+	"BRo+5oSNfxXAJ6ghXzkLpkpIW4VBUArThBln73MUe0FhE43MrwwkjwD497MuEBfZszmXUDnkohZg2zc6",
+	"YmARDCFY9xlFgit42iVGvIFnrJj6ZtHdRiKf5gp3bVfuGg8jY2iLi92FboeNU2+f3LBCE9tiVHE0d6U8",
+	"0f1mFLsbWWKeYKTAcD0Y4Vb4RlABv3vw3XeP9r/rYbUJZ6Oflhc933KrMvw1xaChCgfsByOr48ST9Xsf",
+	"SepVNI6+dz+PxQv4hPTZccU66NNbu/Xbw8AlcUNxyDGpkUQZxTfSer4mGWBtj7fIAdGaxsIAMWegMLeI",
+	"v02D0UsKmmmQ+KcVLRx/qHVZgo2h26zL3llCVxe6YTlxHs62wzbpeuWK51xNtvblrCxFqhndtOxaLbw6",
+	"HmpDNtnLO12Wj+Xk4pM6Rd+5JfvdLfpVXc50zVGlJyLfXrENG6/XpY+1L5VN4bah6awLoWToFHNK/2HQ",
+	"j9wDRJKEeqEUWli5qgp5tLBdJxlnIfWDsh9LBf0HiRZtOaKwHIdFddxbZzQ2DsThUpjoXJOVlkFPigi8",
+	"AsZb6Wi8CZ8ILk5w2a0LAFsuMFg6f6uu39QvFVsjwgI1FwTX2NlzoiWgJyrNRlxcbYKL6bzbHZjLoJkz",
+	"RVCQju2uFbB9/0W5QolYf+cK9coT51qoU7CaXf8qTnKOYWdMxa0dkE9DbZvI7LcptaVC4m6DTnYU2aCz",
+	"bmUOk1i8FwpMPhRun4wMcBhOju9vMf5GhRETb2ypYrHngsX9rVQpDGKNoolJvwKezObddW1y0ynZZLYN",
+	"S3JLpltW475yxa0FSrRFbWOnb1DYvnQ1La11tQ8wnahPYM1d2o22XFzehCWXjJn0KyTv4As4aHx4WfkY",
+	"l0j6/7Sm20iCLbVhvL2SMHy9JEu22yC27sU5PHIt/yZzHMINvuEGcghoZBau1VRxeVZpPTLaWlhcg3vc",
+	"hZ64BlP2JQfGfTUW3BsaZKm4VgiSu9Xzfx2rLJtJum/xs3Cfsv7nU0YO952VhVInpsBdWCWjgHbM1trk",
+	"gwUbwj/cED6JxcL31kGNbkZRFUxV1Bg4Y1pIWp/57vAjdUD1t5gf0SaP+7/yXx+32u6luzL4jYDqhsFH",
+	"m/NceHe2CVQBWSFaCC83QSJQEJsufZMbIoFcaeGDBA7f+09Jl1vI8rerzujKT/LOCBpYXzen+wHFGAi4",
+	"KfW5KJhw3yxU9eKp4Prg3lrsbMXoCNb+a7jLukLiTqj7u6QmB7rRyd046C8Z9PCJGBljheCpjlBCfnoP",
+	"aghjafz0/uP7mECCvBxhL+D2EHeGzW6RCEZJD95voolhh58BoMu4+aP9752NETolGZVuO/4a2qT0KQJZ",
+	"Zb9kqMBstYbiUSjhVlNdT1wBiZZPH+UD3ME7EghfqytPIP2EwaMNJRHBfEfp6L8pee061PnEZ+UH8nRV",
+	"2JHk+hJmLJvBn+Z+gDHfZNt3m/KNIcwZjDxxNvI90aJnF66Mw8ywI4cWousg3YVZeDLnh7vs6o54N1/d",
+	"EYZXWK6OuzuGxO68vNt2j/c703HTDP1bMSxfh5TZBt0g5Vsh3/v0zK9py8OZozCXqM+0G4wDNpC4txMQ",
+	"ra/Rd8yvi0hdwTE51r2RP+N1sk7lp4ru8Hd0pr8EMr/9WwImt4vB4GjDbl4FZJN/axfPtS4VXLfAeync",
+	"4YanclGMAPmqUwQ+VZNaWRPh0CEAYpdAuyj+Bq3dpUTLXXSIszCZWJp98fQrkmU9DtknFmQBJKspx24R",
+	"Vg0NCx6mPMhO6RV36w7FV2r/U0e7YK90NDYQ4u8ScUoibmDAeVK6CfO6/2uRt6ThpDDqaHHjNR3go3mg",
+	"HTc0QjHfgQjq6ObLl0BvLlHyCu+6952pBycVI3ExPBFZp4HGsDhFSi7cyOgIIvVqO7P7YZHLL4HA7iC2",
+	"EOd0C+Kf54e/S383kf6uf2rWOGZPBYydU4g45E6CFxu4DllTR9sTbsPDAaSTg6FvMsIs5fJyHFQLjwQM",
+	"v11P6wYdDYm4j5L2dR3O3zWzL1kzu8k5JYiFHjkxqrJ10UQvgHPKSS/tQj/oXNfnzghi0CThEBCpMlAD",
+	"lBW/I4sLB2f4rNxGxyFinkhZ5WKlulJtcW47RxHCW1Acol90kn+cEO97Pm/BOW37P09QmP2fh9Xs/zTV",
+	"b+79OJW47r82U6t2CfTqHzt2p95RGPszIr1tAWFMoV9F+Nc7JQmkBDcHzmjMNuC7fjzjvvqw0PV21gE8",
+	"IsE6CNOYWYcu88A61o7yM+zo98P8JR3m3U7eh3tVvn76ehXA8MdwlagIlDSHMLEN0au/QIhnFztIjQp6",
+	"Z8wYNwbEpWrCkZ0VA29WAjv5Ko40HZDmoYZJYJm6lzClaxxxO7tvFVd0Shr43i0dJNLSzlRlYbN1jeGR",
+	"jIdhXdilQ0FpxV07dGvYqFxNihxCsV+7BDjhi5JhNYMAZeYxzvbEU2nlWBrVggsyqoZgauOqOwQRBMKa",
+	"C9piApuulSzJmbMXlw3A31pAaZW2ApZESF8thKpceND/zDlTOI4T9YzMozLCc2PlwJhZr3EwQ4ah1LHe",
+	"RbUK8G8BqprWUxkGSnXP54SFD8/WxfnMhtGtsdIzZexLmOwd2Umx7bPPgMLmO+4O9QQKcxE+iIzVoNtQ",
+	"oYCIdS1H4GtgBGdEnUjORD+Y33U7IGwTLUtlJmqwK8IaZIkuF5tSa7FUgpCCnnR6caMswLGYKytzaeUQ",
+	"mLopjAWid2iKsR/jl6VaAnOplZVFxTExXLTfF0EK54seh06v1FjMoPCFr+OAD2FpB8oRIZeUYTXGF3nD",
+	"vF44txNAQS9Vft7MCXGR22sg87kqCwQyQyUG7yheA5efwQWCyJ5hLLRYwLQny1qVKw/IzG9N0Y4RKmkH",
+	"GHmsy36+rCDZEj3SiLJMdQ/gyYlcmqjACPNeh9s8Ri/XnnhHecpOelOcgRmXyXG5zFmXo+YxkcM2YDYs",
+	"mBNoggLapYPWBEKALYuQ72WtEK1/GAC4NlVFYEB5KsucyzkUZnCI2ckJiXv3MN2HXyUaoEsJ+28WFEsl",
+	"0Syo792SJtfyPP+qr0SpoVctrmTB6UngnqWSNCKquuWoXYyVvVKqciVli4C33zFWaDk90Ef7WE2OYlYf",
+	"POJicrcVwqonVtl7VD2lyf59JbJxUUkcatv2lWT7RD+/FafYcPBw/8GG5dvt1vQ1k9eX7iSU4eATSLWG",
+	"xEIbU0DxCs4om+u5quxQLM1SliXgTiMriQyoWEKjnW+qryosbSrFdFmW3Ed0RfF53SqoQimO7Q65x3Jr",
+	"bNiPLkVuDGfJ1ZPXXeeDKwB3G2Y3rftjWZ3B+ymUtSDxvXg69JllQ/HiLcDn18qge6gGM2DX2Kg++paY",
+	"8w2oK709iLBUcO+VxfTLdyBGQRBTuliqiN4eAx31E4iwWIpf1A2yUMhy7raqAv1eA2IIytFwYgwgsKJD",
+	"ZK6NFQf7+8P9/X1sN20VxZn2AR/CoTmoH6CRLWfhxrQf9Vo1cQ5v60R0prDeFA4ROyBIbypb4fJ+idC7",
+	"0m0Z9TeeCpvDx7IC0RVn5d/+N83ORYrdYoKlkkwhGgumjCeI/PGfMV1qTOftGoxml5zapGZ1kuekVlVR",
+	"7h/xHV2pEGCNppHmioFtpvT0CBqDQakTQRG1MDNY6YoaH+IFIApnwRU/VGVxoURGEUkjomWschbVxcRC",
+	"1GsF6FGkcBVrfcI9j6VRu74wAhemW8+4w2SGx7L61CaOx7LakswK+1z8pms8PJZVonzDje7uvtDxJG2S",
+	"WaCXv5SfdXUfSFONzBSuzC2om4WxIyZsXZvMu0D5SSttRybrYx7QXdIdd9FFdL7i5WfM61oPcHWri3eD",
+	"XySvXfi1vl5wK3EY5K3YdkcpSy7lR8YfD/gRlPbYzMJ5BrWaa9C5an0RGqBZE4Dr9436rVgmH2SiTi6I",
+	"47tDRkjt9+KFB7dMk5tJ8rcaE7sW6Mrz3UDezoTLNDDYplPTedni/3nir+wE5YYaoqEApy+1HZlEGTQ9",
+	"EgAI4xAJH/r33h7jXEBgiY00AnKMhBJ0/kDSLQD8KLsHLUXwcHHF2rwwdlmPo3e/Mc6snHag3OmRosY/",
+	"hwsl9PyO/dPp00Xea7fcVhn7mzxdZypxk+xw1kLNmvRJSzlK+Nz9ujXpkqxa0f1DwDPsuiqMyOSiyEDo",
+	"zxbl8ryoMlCpvRhCRwgdH8EjQidRyVyUylpVGzjRErLWgp5ggeFkjF7qqxN7yA0abk7eUx6ZngYVw11Z",
+	"jivjMPisCWkTbISGgEGYkUaiuAiHyFSVj7iBLMCewwEn90tXuqg/w7uFk3gZbdSFMddlKQtX0m8z4XMt",
+	"5n77SdkGDdgtWvsjGQxn6E4zzonmPODolJHmIpVF9hdl74wK9j+ppLP3lSEH7shRd0QSexdHkae6SjNL",
+	"B6DlBREoh//3NouslVjUCuJLgH0Rru1atXy0bExYRYhkEi5R3pXUcZvUeFeCCY3084gmfcT938PK0wUx",
+	"rynE9FQYJqq2xRT2tqdtJHqBeDhG3py9PCUQm4rwlUK5cjxzle3waDyJu79DMjyFY183eusgyXhB0CKi",
+	"8y/AIgKjbwytr781BjKK379fK3DiduuIJ97wRU+yQSvefg65OAk7T+wZv0eGW1SXsiziHLvo/QQaPva0",
+	"mSY6pLTGtjFQPzT2qaW1Gxx5t8rX2uemsROjXWBXuo+0CwFd1Dpfkkju32qme+yJZ/40UzA4o8X4MDVW",
+	"/Y1NBZXCU228QmQPnmrgiXNp1ZVcgQwoww1c6aBjVLmrYVtpjJZSuYv+fOaiR6Ou4R06N0SKKEpCONTS",
+	"ilpWuZ57fySFrhZWzVH6BAKaFaWPg/D2BlmZKwLjWC8n7hd8G6bvTIkXT312HHSKPlAudddIlPFVB4cD",
+	"9WFR6lx5a3fKlWguimb9GB+l3XIiYhDQC/oRnM6t2OzhwNgVEhXE7dytjBzWbaPJAgLDFILGIqCsjeGa",
+	"CUVL5l9HwDdO2M8mNQ20L4dTGTGAs1ovx6UyPTj9WgH8NmCHrLG463pRajhnejrFGEP3XdDVpLeviccr",
+	"wYFlLl4R/ixM5E3wlr5UwiWM4Il3CO0mOP/Sx72NJo8+D/okjURMg1uC9QKOATn6RlWU+pVxWt+n9QGF",
+	"SISuIRWLET/ROaijHiM6EXNl62KCFW50bWGriwpzMwhb2WURgBGLxjsq8s6Ku9BE7xgUopg30P7XFw3h",
+	"yH1LQISrVPrbLDWOBz/hCnaLsztAJ7d1nyyLplumjX16mNJBVlEofj6HMtfubBUYyeU8JHI6VRPr47UN",
+	"TWBaYFFrkRfTqapVZUWF6LLDON+FlVofmw0+QO8T9HHibBVdypLbWGeXJxP7pgrc8i6sBNT6CSfQfVor",
+	"Qdz3U1112gv00k70b6immtcYbn0Vg5KRXEhHxDCMBBE3uVDj/J4gLL+snB3f6sbZ6TrQvXNVmnaLviEe",
+	"8KNRJRtCjn8a+GsHRvTL4H2DUfzqf+2DS92+e13kX1NKckKSiWSkpKaAT+9uKnQj/hQ31FNlJWSWdlhI",
+	"8JmvyXItecxdxLlzaFHq9omI6j7653qZ0zh/uu3QK3yC0YqEKa5nTE41V7ce39pAZWgDvwmpbZearF7c",
+	"LUXSHDpIEYMWG6sWLctvtu6mI+dv1hzBndw3nQi4UwBdis4bJVc2eb3fod8ZeWP0Sgg1cVYePW0wXF23",
+	"uCzm8pnlZKJUblw4lXuZ8vPg51mjm4TXpvKVOW/Oj5OJIBTtPxTSiIwu21FjsTKuX1LYLrWIWticCxIU",
+	"t6P977cGwvd2ebsF9ZYvgl6CXxrL+ls8YRFpbL03NqWPbAjrNs3SsnrHE/Ca9QtXxBwgr6oVUxyFFaLV",
+	"PWF0uT2if39nYYmNop43gqyK+UKbeM3vjsZVTBFbab2PX3H7hXHlMBm3OZ0mcmGXvi4f33YLObnAhGpX",
+	"ZGchV+A1McNwk5BI4LR8inJ6sO9rwYYE61I6sCtqv83tNAA+hIOIWd7BERLXNMJgx8P9fTe+PXHCKV0P",
+	"Dr1NYSIraBAXQAWU/bUz+iM88GUrCW9pml1CGa+C20IsdDKVdRsr6Kvwyv1ISXxrJHhHglYisjDEmd/b",
+	"HNQbaFMvFCquZ0/exmHq6EFzte1csO7rYKwyqNsaLSa1ylUF+e4m5YtaD6t9B/48OS7Kwt4VjHPcxecI",
+	"sY36L7qDB1yAbRUCIL4e9JHYKeWYcCVqnIlkX2qXO7p/1Ek3iet6ewSKrpSo9RWCQ/nXGGUIPNVP9LLC",
+	"AFhjZW1D9Uj/LBxhDKulJwzVh5SW9yoZoxKGd5eWl9BLl93FPxFn7FwUVT6k8Fy/DJ8xXGUTEMs1AgWb",
+	"5HH/V5jtR46y7mfvl8z8PCxAlNIFI2NEGiPkpNaGCjIBYeyaATRWAt70+Fbv1EJJrDcSbKVOce2y77uJ",
+	"rl/8CXRZWIprwxj4rv5WkAa0qRCJ3wBaE7fF3xgfFZ5dqfEIvss6oHC/lDIlft67+DmONlIWogdRdufv",
+	"OgXqFHB+hsJYvRC6ZjU1nBdd32L0YhdryJXMR5wM0csOG8Cl1CXMEkZe6ysTcAI4u8GsjFVzkRc5xQQh",
+	"2BHrH56ztGRdcUK+3blckXJBJU9d+xWkkc4LSIymA+fUmm3FUJ8qmb/kSV4/9hgZycfhDm9QtPJXhgob",
+	"L9YWB3ycSvMbtiPH0+xxJm9kPO5zUO8H63H6Pne5U/HA4QKfS5h2uUol3R7Boap05W8ziL6jOjZdGUaf",
+	"91jd0c0XJnWKftLP4OUPQ0AxvRvtMdpdDOVt5l39m1+vRKO7Ht5eZrs1Lzq5z2VZOgd6r2NcK1uvuk/x",
+	"K/QENXaZbeAKYw/XFDby54mTJmojxkv+TMY5NGYAfpmeo5OpUldxBzvyBconivL1cQDOvVRrPScNoCz5",
+	"3fnQYQY5fQGeRc0ZMxqNsMVcCbwOYR7TZY2atnsaTldRLSOQCXb0YixdlSpY8Q7W+HdG9eUwKlkzneS/",
+	"Ryftilh4quet1ZzoZZkz2Covq8vyiwMgwIe6t5ZIYevV52GPjFTbJ/27AZbkAxjiTO+AeeCTtDExPQbR",
+	"PrGiVNJQGXQ9FRk5ARnDOoTeErOkaWEgYzu1YaKraVGTBwWHXuhq2MShLYx4uP8AWyYU1WA2Q/aqkaXh",
+	"0L2/uPJ55ZQ9tA7h61kguUdqtJqk7MxONKMV3pXb8c6MaH36cDv3hlvtO9dOsDuaZTJs75lPyMHbxS0s",
+	"3C5rhPRVGJ29INOEd44THjC5aLuvfat23+6jiewUMIiXymnsb2MVfHtN089Kl19AlBbP/5Xbw44bM7Ky",
+	"yLosgoXka6BX1pl7UusOEYTc5n1n9ullsEJUjpDdbhiKjNvKhjFemWsYrNIyJ9hrNY+4vy9NNd9I3u5Q",
+	"/E7m/25knqKmDtK/DXNRrqAIyGhp2HzbJU2FeJGAQxWFjDgITH0OSRhFJaQJuVugiMG/vlBhATJTKANS",
+	"hDvWV6FtlJWIIXDQ4bj6T5HRK6N4AhkKN6rKOw6Yk2zgjR+oRPeup8t3FpS5dap0U0OjfJyZl4o+3Oqw",
+	"uaVQQ9yBdWyd35i51SPr0Fa1K7E/Dd/2B5jdBYEn7gAlGodCyD5QxtyJvB3kJAeAlaWdjVrFcfA7IiFQ",
+	"LjA2hAPUWY6fywqrMsxUrTibOrTq8Ohdfn76xnHHwdzFecCkSuvpby2XEhM7I7WGLi6/dhVhQat8y/Hp",
+	"9m9uAaXGc9qBPH2LUNKJ4FSKoVMl6I8u+I0Rdkj3NUxGkPRpPRP12S+ko/pXYa85gHVP/JhMq6fTkw/j",
+	"Dql0CVVpZtMa9cpKZ6RtQq80vow7ykLbNGRivM4LBySKezhWBIaMUdqF10ExaGSqrrhHVK4oLorNdBxV",
+	"mFXqg41Guicyqy0UKCHi4LvGE2bXvlGecrx3qlrO4dTLCh7zqwIHhWY4eN/eTuAJ8Nq9S4knNeIreIhO",
+	"sKnoiydRq9HXb1wHX11ybTSJbf493NgO2NuvQjiLrosb3iI3hCmPY2TQxoQeC2c3R87AvjaAHpd53ogI",
+	"wN+LiqK6HKroBBTzzCgbC1Ejd0VlXLeIEEL+C6SSRLmikzy/VXnqzkzdboxveXo3CkjxspTM898ocO5J",
+	"nn8SKSoJT7dV29CB7DcD33t/UYx26LV6aRgC01tJcWcpdBcTnBaqxq+mpTxHMaWom5pII/7Mn1C4M6nh",
+	"MChocazzVbImeoJA70AYO8mjWVJpRH+BI/egNCqZ5zFLoFt+T7yBWV0VBlZLLCso41ZRU1wk/qjr4iUe",
+	"sltNry+MExz04QSurFqFSXPMOjPkD5t5CS6+87xU+oozaVCocXUqf3fJN0q7+wONeVwRo8IjT0vvif1O",
+	"mFfbftI7qiYI2XwlG6sW6yjfjAPH6AACBa4uG0qMLBxZkJpmlB/4zLI+WisBSFYLlbMHrCFhGDnF3Bxy",
+	"FFERV3mhKDJcVeD6Y9+gr6eLoketbIGDgYUB2U/ZBgSxyTzAh9ttgUoCkHy2IFwbLOdsAI2cX8KIPnZJ",
+	"YiC5Niry3tEgG1Ngxr7SS8Gl1pDjYzLGVsuQ+RpEGYgcNp/eY+/XaIML7XUU7kGUTsIp5k/OdR2XzikM",
+	"MVCR1ytRL6vfpDjlXXCB+dCBp3qUWBWQDZeRhHHHOkcXH9uhaj1tbsNmzWx5Js0M/c+wtVOyS0krsmIO",
+	"jbfsthTca7rq2t+xjerMVWql8pmdeeL4a1qKGUzM5WDo7Qn0CU/WrgaE59jLk9N/DIZr30KxcjAYfOZy",
+	"obBWX1PR9/5qPHtUZHklV2ZLbhXYpuae5a4dIqLzfi7GellVlMCC6NpYypxeb/jPtxlwX3CXn4T9u846",
+	"aMSNn4F9P1dO6rpNp/CLdCfqbKfxBlQ/NGGKJ6f/ELoWcJiJ7cAeu9KU4i/F4z1xCndBgctnXRBPrklP",
+	"qyZULUbNibdiO3Rg98TJWF8q8ehIvCoeM3qSgnr3M+gEGpyrua5XFCE5DMVnEKSNgolUhUGUxhewhlov",
+	"xb8UFkReyFpxG2S1Jxbi9WccHZIyyoAWDZ/0JJV9wgkXxqW5Ej04vcdnyNImkX0LRAaEZaCq/0LVtUuQ",
+	"osdIfKyXlcelgUq5gPNa5XvirQYr13nLykVvZmxghoUhhDp0mHARP5HBHVZU51QkxFj0DGRg3sY1wx51",
+	"5YcBy4BLt35O6bDc8TVG1Xk1EApeyDJyGMiSIE9DPH7qhsNf6Y5K3XG48tEt5z4zHi7XTux54z3jvmA5",
+	"nnFD8Xen1Gj81TvXQUdNYNguIctzXRd2NnfyZ0guqrC+iq6U10CQGjnceKLL5bwSmZNgRtBcNuQg6eZv",
+	"GZuRMGs3h3NI4s4e1JKRUErGyJVplT7l0gjcBCdAsQV3JUqtLwSWhOSmOvbIzy/pyMDeB8PBPH8Iv88k",
+	"/feA/jk8POI/Hj6iPx58x988PDgcDAfjSb1a2J47SET9lnukT6+ePvR/n/71JP77IP5AIwkfHz6KP9Ko",
+	"/EcaG318zCP8mKL/kFZtZGlRrVgsvSoI7NCDUrhtGHq3V6AT5rQGrHtgVZTjUsW+Jmq+a4Pgt9FCm4JB",
+	"hRObVKtp8QF+Wk7pD+6k58KfytK+dW3Ah9PlNHx46tratER6g2U1yPU+Xo+Pdh5oViYtqnvipApcWVr3",
+	"onHMiCxj3VhMYVQpp+6Giv8E3guXij/YdEcQX9fTFnYyHt6Mb6FOxNy8Xo3qZXVHlssbCubblP7DO5P6",
+	"NikGsLiMivTb0OOHg6ODB58iOD9eQau1y0eFARzexV4+L0qFN6/ZOBq4HvGmN00xDbirk9PaqQEv5jsq",
+	"XtsE7rn8cG+Mp+nRtwf733336Cj+9h5VMjSD4wHJpoNdzB00CXP/V0Yp7YyBa7K2AmE7JqqkiLeo9psX",
+	"G2eh3E5UmbFCkZbiKvCN4VpGU6WFIjDk9ZKl2OfaidxSDeHFU18IAZ/vQA8o8t2xAz6RprlZ0fxaQFJp",
+	"94R0pPQpY9POmpVGl5UJ4xC1misAJMb4HKcVIS3Wy0ocPBJzFqE8bEcKDfV3svw6ydJVnVvU+rxWhsTA",
+	"O6XRNS7sfe0wiXRUQOSPH6+4gAwIq00vF6y+i7NHhxVxUlc7E14HQBWIAuSqNn3CDWJlmuID4AEIC9i1",
+	"8n7D23/qZ/0VOJzCYG8SPANr9nshuvVqDZbCxZVkDbYRe7Lm5e5lx+4J7kJALFst1c4xPWx4qSPfT62k",
+	"0ZUZcro4+m3RclnrxSLKcRhC2ngE2tIGeyyscWCPNDRRVM5w+ceMvtoDk2T2Jxd+Yxo1dPERr9jjV3SU",
+	"BZkva8pSsNrDnLHBDOtepc3szy7TBXQSaihpmYYHUJjtSQABT/I2atjwovnuP2kBHe4ct6MwGKjQ1S8D",
+	"a/VjQ7j+XSBacc9s7cHenTU21Ts9Nxim1O5cWnUPXh4kp/01Resy3XaIKXyYvpqIXD5J6nJzTZvuFECo",
+	"7yaLqjtI5zmpkkKK2WoBSpotJrJ0vIvgp4BB+Xw5RLpzhfvhxNV6eT4j2WLYkE2GVMRP1OqqLsCoPRS1",
+	"XtIfZiYRwTVGTh5iQr5zDLoyBQ0oUTcKHzpG/QpprZovSEkFngZOmNOFmhTTlZBh7MN45LoWY21nSSc8",
+	"G3nvQr74O7T4GbAncFaVDF2vnw5j1cJ8LZ5u2CIPLSo9wV4hwMNYOfpReXRsUumE3UX5+RwlgEWpqGIv",
+	"X3eoe9MuxQH3FWKgYmtIz5QNBB43+g6vaaeo6koYGKt00nvhYUvTV/hfaJS7Stp3nuzK4+ogQlrbITkl",
+	"XQWTry3NNcXeIDaAJlOSoHELGd6zwlhdr7ZSItCJUVhjdeHSm4DgqN4e53TPZX1BZIm/k91jKPKacsVk",
+	"qWqu4+gqBFjtq0gPfWYftYs0S9opYhTV8Aby51LOQTq22qOlI11XIgcf4njlvfTfwMN6cpE0vfyVZ75F",
+	"QMWgQScs02x5VK7GZEFKtfutZ03UaXG+rJXZuSzq0daqqGvCHsJeuingMq5NIINVzDwWvRcJEfmqM76r",
+	"1vNriYMt+JAq3zy4Sl91DcHqWxgAie2NMWDsBi3GULjEoQwm3Eiraw0UDslMLzvz6WCR2zpDMQcf5+HB",
+	"0bdH3z14dPQtlkqhL0P2clFZda7q1OBfURPRNcG+czimdGK7hrPQBQmFCV/dA6i+G4a3v7+/fWC9ipne",
+	"5b3gjnRnaTlajd/NJ8GAyVxLzDw3dFeKW8ytGoKrlt2zSr+uiPXl4tXfz858re1m5F5UVnmhKjL0aNOV",
+	"kv3Sj+AOiSt00kFeYSZfSHH+5vpepy4/XJ7xtiaWHp+4y2XHDrqWHH6MikBTXtYCptORRPvZNiMaqqyV",
+	"mKky1itoltcJlXwzFaaYL0srK6WXxnlFSQzTFSXsDz2GAHzjwN45+wrT4kkhYNWWs9I9yIAR58oi7KRH",
+	"gcSYygwmBTnxLppxpsucEmfxp6wRiAkA9aCZwC94ieaXhdH16lgUVixqtkZV2k2B+iYYaisvUIG3mDLD",
+	"3gqnzOjxz2hZlazOLKshvKD8ug8p6gw+8rPDGFmIE3dfTO+9goz6zOH5YfFF3whYTit1BYOdK1lxIX6M",
+	"j0IlzM4KSq7KWHDgdhBtnHIHCyNKDQbcDGJ8rmBGE1siRvsqAzHDBIiFjL6Njb0/L7FqARL4ilAOjID8",
+	"pAlN0ujQNwWoTiWkysFmY8OumOpEibGyV4pLUODef0OtQIkgX/gdA0hdoO3+vvAP4HDI5UU77haLDkTO",
+	"Vu6j/SNaAxcKFtY4Ua5FXig4BoM7q9+FrfdPXrw19tVZNkOWJayyLhndgnSVTx7Xc2sT3VLa1x184H1A",
+	"vkbPFUZ5K5d4PJEVI2vC+a3aUTJAIkJiOzvxTn+VMSjwpqCVMy3GtZIXfkPIk4SOXjkPaCJwrDETcMk8",
+	"4sVTsnUS2hl2l6XQcfGgMKHvZleBNgPC/fr6ZgB5w1qMU3uTxfbzT4GfhGt3hWjDOOX834CygbuLP+Ld",
+	"N4K/sz/5Cw+5Jd1o7pY0YlkFn24LKpb46TWIvQMiwA8TAzlJSDLRfYG0C5q2OF2SCR5uOQ9r488pEj+e",
+	"YH9ATAE3SkHxw3hwQ9grxsTk3F8e58TbNeDrpHhB67gnTvCmlYD0Okykr6ZOWqWubnrO7ihEgEiqUley",
+	"/NRW/B4XkrFFWf77XUsomq2dQxD5Np3C7V6AxiV0XlSbbp9nlV/z86KKS7wgEX5jhNUXCBAF1m34NGT8",
+	"VxKPDeM61izCQtxATu+YYQPEeU+cWmmXBJ0cHXXuXC+tA0PjOlSu0uSPcEYfS1NMBGy0qizvDEVl+kO4",
+	"LS7zpT5/s7SD/tfJeUFtqiq//mXSVM70udBL29hY2KButEjewFCOvbXV1aoX6i+SRBQg1dziuMohbbSw",
+	"OmnDpuHeKbc4L6rug4PRYC88BLErcEA0ylBLk2Vdq4qAwAmfA66EcuoS7Mpiqijs4BZ21Jm1XKclL1Bi",
+	"f9e2clvyd7Xq1sLd5kqeO/o1Kkx0yk54sLj+x+KxkrWqM0JlUCKXZjbWss69pYZ9HrSGnBsQIkz55h7G",
+	"6DvnBsh4HbqHvSzJs/firtzTTwL1fvq7bQO14loVJmCufsGG4MMedt0zrV8hTcIBUJNlXdjV4Pin920G",
+	"V1Sb+Zs7IrufiEpXKuXcxnbuz5Wd6Q2Q0WeqLI2QzNgRAO8qZFtpsFQIU1TnpRKmOK/u6YoOBgbMsvzM",
+	"BQKsnNhO2zA0/4rHcte05/rpIMErzHHEkJNAfzsHIXfttbM0NnvpyfwSOxvtpS7ySXcE0CnVKyVom4jX",
+	"kRQ/LV244Nu/PXlGeziG3EGUNMksBM9kXMDhsjiXllzD2bIus9aucxJpXtRo8yswgzfzXHQPhrrnfh+F",
+	"BojM0Co2VmJaVBgFhAMrKkzinhfV0ioWk6pVR91VnOybIp/c+d0LnWBvKXL6EfFr3TVjw5ruXc+TtBPH",
+	"GQ4e7n+yDK/4vC+rmqodl5haMS9McCftbTwduJCe2yA5vlmo6sVT8cSnT25gkkG6v10mCdR6n4hxQ/3s",
+	"Dz5cIlqPb0zytGEBWJolihB7wl1+3xgOjUGcgXpeVKyE61J5tNyrmYaFLipRaTGXGIaMbznMugfrR+I5",
+	"jr95Jm5froD2qaffxYpP5V/+rXMFoqfrs4Xbl5189Y4usSnk3kzkwi45Sme9YBPa8yizuzbW+9RIj3iw",
+	"70N9QoZ/KY2lQC5Q/jnybIwpmMEHxZ0Gv9DD/dAnhZxAu3iXU3ICNW0V+ZD+Ez+zV1HWykXbos9wXhgD",
+	"yeXihBs/eOTxzR0ENkxU5dC9riaJ+/lHeOBVqIHSMv2pD3K+wB2AYFZ7/z+6Ypuw28128hDwf7T//aPh",
+	"FsP5bYbB52py58E0P9JK960o4igjZ3Mwa+FG10koo98WWh2uVaNaM3mNKHzd09IdFCWBH8GxbiIeguyh",
+	"X6keh/WAHmzn9qXYyz3xHGWJkAFbGJHrqwoE5JKczxRbUFjv5MFzD+9YhadbXsqiBMbcKnQpS6OFmUHe",
+	"wBVJsjPlUfz8gLBrB6cBVNyl5L3GGd/hYaAOOo4AseNmuElsliXwzVDLS19VnzsapeIF2zkiCF+8/yv8",
+	"8/E+BvZuMmdT9jZXOoOHG6UDeX8JytDnjhLiqDh1xBCiexwm01xfApuxcsVGtKJGs2MH5tup1YunNdUs",
+	"hX3c2R+kp6Ou2MWjDVnjrYnt/WaL6usFbS5Bele0xL0oKy6V140Ex8HkemF4TaEjTy4QLI51e4u46JHV",
+	"QdBwDo+4JEDNXLCYz1VeSKtKqJGErnt8OmPuFCd574m1ogJc5RcL9kadCaNqGBIP8j+FUUpkU11P1AiX",
+	"CjtJhAcgnX4iIsWBcCyDrO2ndtB/wrrUONHrUmaa693HzezW2V8CMFkW7fVQjJeW7j381sTJC/UlkDRV",
+	"LH2tmWxQ5I2y66tQm7SBqO88CfA6y/cu0oBF9sqHwyWKfD2HifxOd3dMdz4gYhOfuAXiLJW83ECWJx46",
+	"NaBYjnlLHLikD/CLhT5id3TzjlcCqZ/oEUylnh7hCy8C0/vWxRPIPACSYyQqcuy8MBep4A3o6lPe1g0g",
+	"S+lk4N8oZdLyOtL0pgJWALrIEFWVe0gjG1zgIdqhSZguDt0V5mdcnG5afRJgQ9zLIY5WLxQFHFT4JzoC",
+	"fDFE5/11ZiCkqxSR4QhcYP/1KW3Y51E3hx0IM0ybJvzbJUfjzPNhL27MCdsEZ6xebDKyE26qu3Gj63Xh",
+	"rOh+P4jkUFOhomz+/u1GewI5+esgNZdq8xvWV26V0lwG61aTi8JC6fx4YFdgKRz6PEK4QnVdIBgCPnLF",
+	"1zAaa8iyil8xagqoypNaWTKnzqW5SBepR2uuOnVjvcVr9TbBwmiUuR9mZyqfSxpmJEFd56FgboPvi1px",
+	"0sPXAi7mrTRulmRM3EV9iU02+lLVdcEmwS5LDUkEHl0fM64xkZT6vlArDC+C8MHGzzw2St1uWneauzAt",
+	"SsZtVNVlUetqrioGVAe8JuOCl/wxgPQXZwz6CyQlqQLl5uxCrQhgnDql8jjSsd+fXSkgPh/M0sNIhutz",
+	"NGxkxHCExOH5oTLKvuFl7JMw7qsOqVUnlo9aDfpH3Q839ULr0NUR/XqTvlha1K4yLa8ZbvSVqpFOA3gS",
+	"abGJBHl6rWuYTN071KV94oo10gyjkHNDepUPFgk0Ma71BXrCKXaxu3DJRG3GU75LLugoDcmuiwMmCRj1",
+	"s98TnFd4ZnOEGeJlogiKiH2+8VzxGsigMSoGoKF5JJYLtWJcoVwNQzoDcVI6MAgvQ9zN+VpjhkQD7Xep",
+	"w0UR5vEJKLLHfRzcIPFafG5/h79JA9NyOMPSurXvTx1R8Vnw/CVC4hSbppeVgT8v1MqDiBAPwl/11IOe",
+	"RJXt9sQzFBSJalDy03WMJV8wTyV3SFG5GHvKrqHOwPkuCOaZfFCpC3nz1TmMK4y4RCWR/SjritCalcxV",
+	"bQD3n714ksfsi2Qine+JvylX3GGsfKBF5gOeM6gG6VNyYWFQBWklsMdhCBTUgGj0ru4flc/Bl1VtiylQ",
+	"esodRNdG89jcQbSSa5+6+9QhS63u823nFtlMIKTfb5AgX4QlugajiKxhfNB7IS3BnbJQtZNsAhdN3QBv",
+	"8SHI5rnbS6DRT1dYFnOzLwQBww0nhha5jgrF7ThLUqllrvINuMsN83nEp6M8H/JgWw6AMlSaylDqZdoC",
+	"jzvHKhqzSrQ9Fd6bOXThF+wM97//rIvK+CI+/PJUFqWJg51ZPatrXXPJ00bZUOd8inyqdMuENn0XtGDf",
+	"eEE8vlwo1k5Po34rjX8IWFgT6zTiJIjy0raD/fw1w+gR+D4ErKUwpIl8X9LW7aDDtbSrJtA6/rMz1Prt",
+	"XzeNyX3iuybu+wRa2XDduJphJNFQtHKo1vdbu3U+RSBsdJhVjqfZilJJQwl3zIRbWY8SLIxiWcFxCfqz",
+	"rpJMcucbztvbI7Nol5hsfYWo2KhAOCXOL6VNJJqgFYrER6ShkSzLjA2r2ASnizj+o3eWiF+vybxUvqlT",
+	"SIYBERhMxLQjTg+9TBQGmxgO/krLpHzBdlpo+/CoEN+q5r98GI3rIj9Xo/kv1n4NDMzNfRehucOh8btk",
+	"u12y1fO2jdkbC3uJSN1n3yqzwbMb9DjMXcVUlaTY4A0oTf09loDQnHIO9uGCy2JioZZGa2DeKxgwV4q5",
+	"zNW95YKDLrjWphqLGRQUhAGTDE4ShR+BRJegyGBmWYNLOO3cyUfUragUFTESY5JrVO6lIx47l5XnWB2a",
+	"8hDxpZaGQ4WowiguAJqD9jiKjJLlsrE0aqRgrzJ6dEO+/ZlyqsKtcBag99Hi3PxS/lYZy21LSLAB7/DO",
+	"6LTp4q9t7enfnFnBsgkZswbH2ME3ZGxk79+NbyWybxjnvZtznc1UA6HeYduxneskoIgD3/i7PhUHQtfi",
+	"MJJ5I2zdGP4mAMoi1M5cruhEfweViVHIOIC/YB2MsFfFRIkMrvW9ufwwWsjJhbIjLPFBuAukLM11nTAa",
+	"vKVZcmbH3eGtuQ4+9WlzEP9bUla43Ck//JvMS+GlCOj2XUkoraJUUA9aVXlnDizieYUYsFBs8LsH3333",
+	"aP+7rlqDTVJNouW4DXGWF/p4f+wUiPS5dHtuxHIhrBYHw/39KDGtqChAYIiAHNzmiH/O0I5ApvBq5V6i",
+	"LFgC39C10Etrilw5ry4C8cD6DUXlgE08JUUgV+gUci3OpPGQjU55MJqLsGZod8lgqPBS56l9jAtx12fW",
+	"fKZDS/ej2XJBpqM+3G7/pk+ywzydhwzHr+tAM92aPmdZiomez2XFwnUdZa7ValGuOKfKlfla+BdBUMcn",
+	"RnhKsyamA9RcRtfSQ/cm5rZL8c7dx7iU2OcTXdeqJPvAU2nl+khKaa1TVSgTjkQB7uNBo4+Kgljw3C+W",
+	"MPZlVfyyRPRIrK9F+D0rUBiGQfrnJhj2zik6C2kw7hV4Gs0WjiIIRYx5wavn0f4o1zezxVzppc1wFH71",
+	"nMygp9OyqHi8heVkv2lkZsbTlyzbf6qq/J2voXZHLMp18Ik5FBTTX3UzJtj0L53x3LU98rVuFCyhrHS2",
+	"7+FBFH/MKj3iZ8aqNtmfPGqVI1aCDKXEKsyGYfqcSY9PnWNBdAQoOPpE8yJ+A2OQdU1DoENAU8KfAe3z",
+	"LJxWL8LXyyqe4d5aJUN02vCvFN8pi1COD9v+Evn8LjnK5DiNum4nLdfKYg7KpiDFp/i9uwDo+Va6CZKc",
+	"kJxzvQZ5GCgP7YKVtvC/YlqkY2ahu3duYFusJidM4mhjihO/9z4ZxMD7O2V/tAy0KJ26VShDQpsYF7FE",
+	"tHk8FmMl9r+KWkw023Viu85x3JT8mowIoCggtJPOJFE9luZcGw1A06PjEw2X3ivKZsbCJrEju+k6XWhn",
+	"UUz60irXv7wpHsanQLlAD1TesFR0Ggx+M/a4JGRmm6oiBIubXD7XxLVo3AnbUXHi4JmFPFdxHCJOAWxz",
+	"8INQAfTmyJvWHGgu3BZivDQuLsFoUVgHPWNmugazPMRsns+ovntUiw/WAXrB7gJOvFxfWK54yRC7JFSr",
+	"PCrRMVEh1s/3wKc5LtywkGl0z8L4092NhJO+vdy9aZZwjSJAeGV0be7/7/vovIdoe1ikH969HAqoyqlE",
+	"9r8zfPJ/HT5mt8R/uC8eZFsvv0TtqcF/DIafE12Hi8yu1wmj5FBWz0iCsPWyQmAScmEVJroBxysLvHnf",
+	"603QHd4nromu1SF5C59JLxFw2Edxga5H3x09eHj08GFUpWs/UaXrU0gI2xCDFl8wK10PI1uXM6MC3m4f",
+	"PxuDBB9EL6QffNLnRzHQD3kstVG++rSrmpiIi3iCQF0sOMMiqVxAalEcwJPkRDjGu6S7Zamgo+5MCSwl",
+	"/OWUg6p5RRzJ0Apdp/iTmx5DNpLr1+k8IU4OdyckqrYwUFrQTFyKgdG7Ya249SUXaYmiYZYVXXCE/eTS",
+	"GXB+iSCXWkmrYLJ3ZBuCpqFm86eu8YNT2kB8MbO7tQ63hIVFKDXsxfCGFrzH56qykaag54uiVHtfhy2c",
+	"CAmTe0q10znyPHNLgMpadAesHXpok2EVd0zTZ5/D2sn99glY+J2+NzP9d8tKyGhYqGUYjKYRRbVoFKCI",
+	"aLhvZZFEHAPTeF3IspvI3yH3rsSyMhIMmvCSwxLywg66D6gyX7M+J/xgUJniJKHWNTLRc3fnZChQZzRX",
+	"QzbROeN4QmfP3715JSalXBqF1jPyUrjKRGDcaFf7EVYTEigaSQm0JaCGfidw5gYNrw4olOqWZAhOmQ29",
+	"TER3WFEZq2TuZk/ZRW7YtZroOo8lQM0RFgtVFzqPDY+t6dAy+akIbJEtOUrWkxlWW5o1VqbSkA0V442F",
+	"ixnzWeF2XlalMlyV29ZKzsUEZDHTHkCCX9Wru2ZXSHafg19Bx5sZFi+0x1DwZEBxhLgBua5+v7Jv+co+",
+	"q1d8X8MZK7HGaC2nU7KX62r9kG3miS2laSe2uL0G4DtC/ovpYyZDIg/W4M9JD0JoK4rdOqEnMWpdJlSo",
+	"qLqhs43/8Wj/+z91Oh7omPYO1SRR8xaDMfuEWdPhkcZN6TeL5YbTu47M2WHcb7J2Vz8pAsvGeKCGtYGY",
+	"V9qY/0XRyv6nVq2+CiP7tWgnmWDYnz9dqMVunMmlvHRwprfLT0pqC4ytgRf/v59O7v23vPev/Xvfj95H",
+	"f+8d33v/6/7w4PDbj38YDD9VUPlulob93y0Nn1ds+YSZNWSa0DVGbcjJDa0UnE0DduNpUZabZJaA7Ome",
+	"pgguvw8ioxzBLKrNUFgjFtoUhIvkwJuCywv0+zmE4QSOU9gestC67Q+BwB+7eXwVUg3Xr1xbVgwSxsD6",
+	"r+PuobUX0s8Az+dU1+eKkkS9rxIra96+cAMG5SNnUI6WtlJJWebLo5Lb46d+bh3M1G3R3lcWPMAyqz8j",
+	"GDtwHXFnY4E57UPpoOlvDJpzLjLOzTPOfJM02Ei21jiQHPcOcq6LYrEANoeJiQC+URjH2SJvvJzU2mBU",
+	"ci3NzF1ypTbcAQUXdwhni1rny4nKSQpraMAuEg3GfV7BRiIvHq88ghq0RMPn+AUbr8KkVoRwK2ISEgu5",
+	"NGiCo9xkWKpveFouNwjGWVE11ukSGANcDYQLER/XGP5ng6/IPZsXBtxO+ZDPeXObCEaQbg8OkGhx2CFn",
+	"p6ctXHBnbbRwIbV8EUzk9gVPN623SAz9xM/DT869EuDu/+ZJjOQCcPavHY1dtY+o3ygy8i71K/xDz94k",
+	"ICDp7D/lMdxlphDFXFBPm/z+/MKX5Pk3fnl20wbc3LebLjvYs6O9miDaipw2cukA1qkD594P30ATnWaD",
+	"LsMlbc0unJc6++RiPs/x38l8adze3FjGj9lJrqZFVdDtPvW9DENS1BVhBhoPkkDxSPApkCOLTUvTGbP8",
+	"5VHWHfG1zTzt67J6XovkknbP6MxCQRvTCnhqlHlaY4GFFaUEuEgZAnFXC1eXrc0Vh8Q1E7ZSpHVmm1Tp",
+	"rU9MFIeR8GYnDaufmri/VONq4yB8Divr7ifx3x1PKGH13HTqQ9rZ0cH3Rw/2j7aJP8ouF1vlWoKgdXXh",
+	"uIzHkH39CpV+O1MrtG3mWhjtD+ekVrmqLMSMpK8d7P8us1Cwg26M1uXiM0mtzr5Dq+oCU5S/x4taLGpt",
+	"qV7KdZA1wTIwAsbSrbe4ohBmrSYCoitQ9YyprsV4WZSYBTXV9bwjGvm0qC7OsLu73E7fSceW4oQ/Nzgq",
+	"DgKWEfbgGjoJvtVL2YQnb6BqDmMnOJesrUKF2D1xprE8JAZpciEh6JP8UFoYpajUmJK5KJW1qjZDFDMZ",
+	"AxDq/2us6lOzIOo6FBdFlbP9qpug7pyYNqq5MIAvSsndmZw2hbc3cPwQKkXlVEuRuAHixMVYaz7s/dPG",
+	"tcM23VFQHTT9OeLacUobqO43CbTig8sNbeg1mOKW4PInxHB8iX5mfUMHZy+NmMoa/lloY4px6XUU8ExM",
+	"MFARKuHXhbWuKCh8UOxTAyCjDOg7o5BRaQlsWShX4oyYI1WVcMiCeL5Aq6poXEVHrPsXQ+e3fF1fI9b9",
+	"i01cY8g89viEgna7kHMifJKIe7sN8u/kOav1FVfQo6K0zcvW4WkulvW5ytjlA4/RuL2KC3waeuRgc6xh",
+	"KzZbOYNV0wkBzqYJDV/LoklE318xR+74qa2ZMLt/K1vmrhy6w5LZp9QOaIFfFBHsf+pr/muxNu5OFElb",
+	"Y8zEXCQl11eokRlF2MCVuvJyKpUsAILyiFr4MPhG3ZUbgq8QsnzonN3Q1g/vXrKznZqCQ307gZufkn6/",
+	"VNvi5xQxvlZR+jPbEa8lhmPESE/rBD17I/sEPIx43a4xDqm7jDLpQGWtdOQqw+ONz4sr7Gim51xF2IfL",
+	"0orlwEWwDlaOwBrLSl7KogQlt8sqwQvQH7NqK/yHVfNFtifeuCqQPHRLpWgnus6pzKN29ckcsMmQxa8a",
+	"RTWO+kuhXmCADxz/LxQCixZ1oy2Glr3DGvMVoF0YTzfuwDlKet8LniIqjNdt0SHCcTRzl2gFqBMQTSNW",
+	"RSkXJvpmGsD3cUwRpcIlf7C/H3a0n5MPH44ONsdRY4QeBhOWKw7IUwHcq0DUYl1j2NRYqUrIXC+syv9T",
+	"aI8k3MYLf7j/oNMUhX3flZKOjX8WcxRNa+PR+42bpNzGdhzObfdhD909ptxWsqILJN3gEy/s5pRGT5m7",
+	"1R6nIY1g8AlYJmrahPrE8RUbMRyo/2+Y7RTV+bCVBxHgo7sKNqvFKArYS6AyMVvsUSz4aCNrXFfi/80F",
+	"w6Dy0wLBzsV7tuOR6Jm18HD/ARN9kHe+MZGY1ixHlzYa3ALF371M04upfi0GgC1Msr8Ek0y9XMstCMaB",
+	"oMWvhPowUSr31gECfgDBAP8KYNvzwtp1i0AkQdyS7t9Bhhu0f976uPDPopSVvVWLwL33vx4MHx0lTACw",
+	"N+f6Hn9J43+Nx+HObAM7Sjb7v0s2n8tC4C+CyFRAHn53899YSLqvPix0bbeaEEB3QewXcKw1MQLX4B6H",
+	"Qpe5MpYAZoZcqwROm0/Dg6u/UlfwkNeAaCRQOltWvoYYf0nJOgSZ01ARSJc4X4KDUJTSWEGo/sWlKyEb",
+	"AGoizwxwl8IIOUYFFuQnaZvwBBNpohqH/lYkDidqNdcNq0eodsQjJhx36dB/5n5GvKXwe6mNDW1YrFIg",
+	"5xJ4HKG7wvNUflxk/+8e7fC9l9rYzEMl45z1dGoiS+y8MMZDFa29/xe5MOF93CNxuM9tYNIVIVhHkwEw",
+	"6xItux7l2ijgsaz9I6h7ImbgGb5+S+Jwv8dJ6d3hBYRK2uF5dN/t8Dyta0Kgz4B7lhnTKhyNjFbqlSvY",
+	"s1A1kvOeyCbmMoupWpfLeWVERq1nQyp3gf9yKZCMgtlGRQ4f+Gwycq2qJhqUg8yhlRdGZFZ9sOShxIJ7",
+	"j44yriQ4LipZr9zx3hNn6oN1vnqzqJXMzUwpy+BCiEaF5gddz5eldFVHSsbulgttbK0Xs04DGbwobVr3",
+	"GOCiDYYDVS3nwPbc54m5BNa3frvCg/cuZQ2NR4zyOXbyf0/fvH45GDa+e3L6j8H7XU1semKVvUdb3rwR",
+	"eTbHA1rGhBMgeR1Oi/L3ynikFekrKuHbQGyjBIyNQnAvXFpZXsmVuWmph9TNujOaNyKYsBmQtHi68A4F",
+	"I6vBpAlQDQ6SZmhv+Dbw5c0w3xI7akJ9wxvzhV1tw/x+oitbVEsu+pcR0HTmb1YMYSAzY2CCHOyQVcBb",
+	"6MblCoCa2/W7OKRCPxmzzcLxKniVmSjhbTskByjso6zIoMRGRjd8CbVNpRUZITq41/bEKy+xoAsCKwVB",
+	"qXqr6ktJiZzQO0M8IBShN+z7MvVkDmX0vYNHvt4q7AptvTeR0qACKt/zZY0roytlQtkTEoweuu31UkoF",
+	"PBP18gzNuVhWdaMLpBv//N/8kv0RzdxWiwlTL9XGOz179+zk1ejF0+M3z5+fPjvLgi8IaDnQmNMTUcwK",
+	"yPYswi5qPVFANnviheVknUWtJipX1UQRbnS4omF3K6W49D8VdcukmWQp2RAN5M6gjjVASQtwGTYFJuw7",
+	"eHx8pUX11OFYnRfkAqw7L1w32y6P1MH+4VESi74l0MBcGkXDWA9w68b6AB5reDVzhgNlbNfYcJk6ZAFp",
+	"JpEkQJ+g3Z0EgTc4xucwNC8IvFZX/rv3H3fC0u8Pz/+bQ91fm9Nf9RWilhKOKTO9kJcW+0srXSmsd8i8",
+	"EA9U+rB0TAs6SM9nP5pLjzl8EeVaGkz9K6ww8GlFxL8DKdyNfHjNugWp2l8t+RBDQjfgFqOJgS0vsXhH",
+	"4RpscZAVK+4NH5C77AhMBm257vohyWZJyU3u3YQttT5Xt2bUvysjJo7y81gxsettpZeNuFK1YmNR/tus",
+	"q/SuZQljQ/6Wk9cb8gN+MarEYGpsh+h+8D51ogzK490ZdsVl4cx7DDOExUjVL0tZemXArNc+nehlZYeC",
+	"L46h4NsEn5NQqJbKSGGqlmsmwI2hq4MDOrhbvpqMs4uCJmmaLolvjJOe6NxeRYKUQf3pX1rPRVENXb3U",
+	"OIoEVTRJCp6qudv/DL7jLoxvieQq8wY3wSAnmbtEDtUaDcZ8Xsk6p+ud9SOv1WzwF57Sfv2us7SDE3KN",
+	"7jLwPYmiElKAnSoUzPVha3Ntdb3HIWsnlZB1LVdClYRGWRiXPSMyIsKfDt5nQyJnB9F1AA0VlSsfgyQN",
+	"pb+JhMxCTQpZguutlhOLwFSh1aISuV5CMNMvS43i6I9O/50WqsyzYVzoVxTWqHLKAO8syrILEOwZSIeu",
+	"tK+Q/ACN1pBmJi1/C3bOeqnQIHDAGgVeyvjNPrTatFp6IkbTZPYUhbicU+AzBoVUtOIoOpwuZH2xKJfg",
+	"7bB1MYEGCmso0I0Q1MIjXOXADdX6+udwsIcMyxBXVYXFxY3N5SpyazB2W2cxMVXmN9TR8HZi9hWUCc/7",
+	"kIrcJ5iyBItJGRe8nBdlWURnO61QFpXtiB453I/l8cN9/OhE8oM+asVJabTnz9J7IgSxf+RCyIr11Lue",
+	"CiPmAGhJ1eyBu2kOaIsZGh0STsHURlVd86Nm2ltBU/huy3TuXm9gttqZZw+//q43gPBycn5eq3NytVbL",
+	"uaoxNliVXPILTu/nUB5ItolKTHfLNKdoDnaJYPErQP7s7VRUbtmVPGfsiDh8l76C8uzwIBf0FSeNFsV8",
+	"aVwBEArr9Hea9zyCh6pKFUyHUZ42ZrQlSAMDsCkZ0XCN6MKEcXYGVzun12Bz0datjBL7by5oowAK3GJY",
+	"cXMTi7iDQZABm3aIYAB8Gj8MSX2wdAtHHrfsz3wRw6/oy5WLhZI1QPwSmkjhCsJsKuT8y+6z2SIIVWhI",
+	"uYOalnfKYxtUnGCyb9idg36B+OHfpgJIZ7s5045Ckb2j0oD/WVXJyppekSn8bAygARKpjAFcllTbOOVD",
+	"OeOu7pBqqItNSRU8hy8J4sL6dfG7yd+8v25WxC4ZDUYZg4jtSwMS/1iiC8RpnTG4rvXr9w06YKbFh7Uk",
+	"h+H+/n5Y5D55DvwwmqIbcbLSx8Xm+qrqyk+gtbqj/ARq/HPkJ/C0NlLxbzs/wbqN7XUqotA7etHc/5X+",
+	"2Jih8LQwE4eg0SBvh/zlqRS521VROstVzokChTXuCJlhKPDLj8hVFN07FLm6LCaIKVBDM5OJMpSLRyx0",
+	"LLtSktyJiJKNnN0IHW3R4LvSJfxB2c0MRI12Bo8fphmQWz42tlEjbPfCXR9y2H2UjEgBD7iuEDTFQQ1R",
+	"ahMF+6GVlwI0pSXMvM4UCO739xSIrhQItzFVWNEdT9wWQFffhUdvjUQG+NghMPxF2bsh2P3PwaK/kmyH",
+	"3VjuluSGE9bxt2YnvNRXmKkrJNGGyCOmXGnmJclMhC4S6c5ECDwyZCLIyVw5bayZiGBj4WJ7KoK896/3",
+	"P1Eywr33vx4OHxxszUWgGdxtLsKuUsz+71LM58tFYHapa07EiXjmdWQhvbjPd3Ev/IJY7MEvZsX5zBtt",
+	"4RDpSrGtfk88cU+jtYQeKYz4l6o13vV85FmkkdUFFuZYiQzrhkDANAZgQyx0XuvFAupJFUZMlnWtqjh4",
+	"72CfFAsnaGHMNsE1nlQrjod0HXDYpRyzdhHiOssEFs+ZXvA0trGRs5mbOQwJehPjFaotTjkK+FI+7B84",
+	"YOFyzwnzK233Ga8ahp9Np4rG+xwyuFQvC5DVi0FvQ9FdXplupTsYgjeZNqkOA9p+m2adgJ+qF/7wjVdC",
+	"MqU1UHALFR35XWw8enGffSldPIAOqGW3jDK2mEvvvPT1xfkODf5xB/mB7ILzFWUl9vcO/pd72NUlAoPo",
+	"WPmkmdQ5PHP+ntYx7HFcQrRilMXrQhajrzCebz1w8as6RI+XZsVL1XWx4q8AbGoKnyH2Gz9Abq7eaXhz",
+	"0+jmI9O4NmdFmYtSXaqSY+Lw5TUrI16EtlaYIWdQ79fTYDRw+9bwB5HKTwoT34zlihIOnJ/1ZD3fgLxF",
+	"oVw+1hwrppR0QDkBMDofw9aVQrB2Th/X+sqorqO6ToucKeXYwULi1Y5LtSfezAssAjnVteeC9FPHLbms",
+	"2nHKt+Eh+aI8H7i0L5GUtvk9iOC+CkAgIhu3ySBC1UrdyimtMTamr3iLeFzfGEQMvQTztqpB4MBgKgO2",
+	"JiduQIgGJeyAeUrMlaxCJT42d1daLGo9LtWcQjqwNXb7mRB9Mi+qpVVkEiyM/3kGJ9Iayp1Ft64D3MUg",
+	"CicNIPCXly6xiyHBApgZDEJXCrF8fSRcpeOsROyWBdSidhEmRQXBQyBAmj3uqCPz5cyt712SvOuj4z6j",
+	"XfqcPhoaQUyvbshIsTMFWV3OONCPYO8vpLG9qJY6j2DgsLTq0NXJZHp95iDsqTyMcXlP+/uugTjJxuCF",
+	"kMuVCZY5EjmNmBXQwspZon1F5lr9TGEOxVRk7iFVYXlGvDP0dJomoreyQUgbLw2aeQiijGePE3cHq5Wq",
+	"sSVYCmadDiU6PDj69ui7B4+Ovv2MMUWNFepzDH5bXh88ZHAgtp20TScLTcm9TtThvihlfQ50fV7r5YKk",
+	"qxmEAtehGAgbGMSf6Yc/U6QesUtf/BRebHjlh6zss0yn6zU/kDOjLJbjsjAzVQ+j9EwZYK1dH74EOvWI",
+	"8b8MNUdD/BGuErNA4ApD8t+QfSs5RmPnFH1droScY6bQTIk/08z/HOVDhh9bSwGrMFfSLGsf84rZDRyM",
+	"zGfPZYdW5y4tFtkR8he80pz5Jmnu/wF3b1dr/92rWzSujiOJJOcYK5UM+22rWe7YoAsTJp4X5oJpD3Z/",
+	"rua6XkXHt1W8ZwfJLqrl1+tQR8/feinSf0RjuUNaC91simGJJvolxbFcNtZoN4zd6N3r1yVtEsG1sPnD",
+	"BuziVAqdfnKc/mi+/05o/ZfxPt1p9dHQU6gcxbkddahA6kRxWZSgU+Grvohk6rb7cgntLrjZdk72dTnK",
+	"r01+nZVIQ4ubqpG+sMbVLMUwcdQGGxgGdlYjuAhQy8nbFxuqm9x2NdIwg3RF0s9F8V9q9YCwHp/DM3+N",
+	"s/m7h36tnsA1+QA2rCbLurArpP9oHwfHP70HQzQ++oNRtfui1OcF/fp+OKBSdV02dwyoq1zCCD6bk9ib",
+	"68lyznb9ZV0Ojgf35aK4D9O5Kqrz+5cHqEzxVNptvyWFFfGOEYyuytl8BEtSqDgAMkCathXkvXB4nRtr",
+	"uBUZ1UGo+YqssqJ9WGEHi1qf13JO36PlJ+rFZRSl8/QqjJ/ERqQxV7p2c6IOX/397Mz3WupzUVRR00+j",
+	"gM5UjilFeFJ98j+ePHn5J+yINO+oGXou0cAT5xHHHvDlUDaVM2UgOtI6q0HU6GNZJZvcnK0UF8YMYf1g",
+	"LbTxiL0nf33Okb0OSynKSricKzC8W6sqx88dGXjD11prp39/ycuHuWINqqJBBdRJKg1qdUBWXFEtu6ir",
+	"d8t0P6/Y9pm2kUYN/JXsnl3EBPd0tG64jo1lI214/e0f1VjMtIbqm+O6yP3JoYKcNKNclQWsAk2c9e2A",
+	"a8nVB1bGqnljr5xBKUkOS2P1XNUuiseROs4BjyfXKOL0T1SpKPETuot3kWOSEpvoy27CKSuX50VFK8Nk",
+	"gvgNDndYWhA0bDGP1+3NparrIk9u3Us9ueAji9lYxtV4pUXzrAHkKsFRqZa6K6rz2E4QdYiNJjuDwVt9",
+	"oSpKmEM+zccTvT1j9HQ12zovqkRbJ+HVIQhrkBAeEw9cGi0uganPHbSH6ZDAohy5uKIYVzPtV/dqJmMe",
+	"cQLvIMv/cA84uq7uNUSOXW/9hz2ffqXsTNONfNjjRj7T+pWs4NANHvYZ0YvKqrqSJb3woJeM8Fpf4Y0f",
+	"VxQ/2D/67uG3j9yXeqEq98ujB98dffz/DwA=",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

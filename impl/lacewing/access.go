@@ -114,7 +114,15 @@ func (h *handlers) AddDeviceUser(ctx context.Context, r api.AddDeviceUserRequest
 // SetDeviceUserPassword implements set_device_user_password.
 func (h *handlers) SetDeviceUserPassword(ctx context.Context, r api.SetDeviceUserPasswordRequestObject) (api.SetDeviceUserPasswordResponseObject, error) {
 	r.Body.Disconnect = new(conv.Or(r.Body.Disconnect, true))
-	return api.SetDeviceUserPassword204Response{}, h.admin.Access.PutDeviceUser(ctx, credentialKind(r.Params.Kind), *r.Body, true)
+	kind := credentialKind(r.Params.Kind)
+	if !conv.Deref(r.Params.Create) {
+		return api.SetDeviceUserPassword204Response{}, h.admin.Access.PutDeviceUser(ctx, kind, *r.Body, true)
+	}
+	added, err := h.admin.Access.EnsureDeviceUser(ctx, kind, *r.Body)
+	if added {
+		return api.SetDeviceUserPassword201Response{}, nil
+	}
+	return api.SetDeviceUserPassword204Response{}, err
 }
 
 // SetDeviceUserSuperuser implements set_device_user_superuser.

@@ -104,22 +104,46 @@ func (s *Service) DeviceUserPage(kind CredentialKind, like string, superuser *bo
 // PutDeviceUser adds a user, or changes the password of an existing one if update is set. It disconnects clients only if u asks for that.
 // Errors: BadParam, Forbidden, CredentialExists, *[MissingError], Conflict.
 func (s *Service) PutDeviceUser(ctx context.Context, kind CredentialKind, u api.DeviceUserPassword, update bool) error {
-	audit.Target(ctx, string(kind)+" "+u.Name)
-	if err := cmp.Or(s.directoryOf(kind).file.refuse(u.Name), checkTenantPrefix(s.cluster.Store.View(), u.Name)); err != nil {
-		return err
-	}
-	c, err := raftstore.NewCredential(string(kind), u.Name, s.cluster.Config().String(kind.hashKey()), u.Password)
+	c, err := s.prepareCredential(ctx, kind, u)
 	switch {
 	case err != nil:
-	case !update:
-		err = s.addCredential(ctx, c, u.Superuser)
-	case conv.Deref(u.Disconnect):
+	case update:
 		err = s.changePassword(ctx, c, u)
 	default:
-		c.HasOlderLogins = s.cluster.Store.HasLevel(featurelevel.WithdrawnCredentials)
-		err = s.storeCredential(ctx, c, u.Superuser, raftstore.IfPresent, "")
+		err = s.addCredential(ctx, c, u.Superuser)
 	}
 	return deviceUserError(err, kind, u.Name)
+}
+
+// EnsureDeviceUser adds a user or changes the existing one, as [Service.PutDeviceUser] does, and reports whether it has added the user.
+// Errors: BadParam, Forbidden, Conflict.
+func (s *Service) EnsureDeviceUser(ctx context.Context, kind CredentialKind, u api.DeviceUserPassword) (added bool, err error) {
+	c, err := s.prepareCredential(ctx, kind, u)
+	// An unconditional write could not know whether the password is new, and so whether to end the logins. Each of these writes fails
+	// if another request has added or deleted the user first.
+	for isOutdated := err == nil; isOutdated; {
+		_, exists := s.cluster.Store.View().Credential(c.Kind, c.ID)
+		if exists {
+			err = s.changePassword(ctx, c, u)
+		} else {
+			err = s.addCredential(ctx, c, u.Superuser)
+		}
+		added = !exists && err == nil
+		isOutdated = errors.Is(err, raftstore.ErrExists) || errors.Is(err, raftstore.ErrNotFound)
+	}
+	if added { // the entry's action is a change of the password
+		audit.Change(ctx, nil, map[string]bool{"created": true, "superuser": conv.Deref(u.Superuser)})
+	}
+	return added, deviceUserError(err, kind, u.Name)
+}
+
+// prepareCredential names the user in the audit log, checks that it may be stored, and hashes its password.
+func (s *Service) prepareCredential(ctx context.Context, kind CredentialKind, u api.DeviceUserPassword) (raftstore.Credential, error) {
+	audit.Target(ctx, string(kind)+" "+u.Name)
+	if err := cmp.Or(s.directoryOf(kind).file.refuse(u.Name), checkTenantPrefix(s.cluster.Store.View(), u.Name)); err != nil {
+		return raftstore.Credential{}, err
+	}
+	return raftstore.NewCredential(string(kind), u.Name, s.cluster.Config().String(kind.hashKey()), u.Password)
 }
 
 func (s *Service) addCredential(ctx context.Context, c raftstore.Credential, superuser *bool) error {
@@ -156,16 +180,22 @@ func (s *Service) listsConfine(kind CredentialKind) bool {
 	return kind == ByUsername && s.cluster.Config().KeepsListsConfining()
 }
 
-// changePassword stores c, and ends the user's logins unless its rights stay as they are and all logins had this password.
+// changePassword stores c for an existing user. If u asks for it, it ends the user's logins, unless its rights stay as they are and all
+// logins had this password.
 func (s *Service) changePassword(ctx context.Context, c raftstore.Credential, u api.DeviceUserPassword) error {
+	if !conv.Deref(u.Disconnect) {
+		c.HasOlderLogins = s.cluster.Store.HasLevel(featurelevel.WithdrawnCredentials)
+		return s.storeCredential(ctx, c, u.Superuser, raftstore.IfPresent, "")
+	}
 	for {
 		old, exists := s.cluster.Store.View().Credential(c.Kind, c.ID)
 		revocation := raftstore.RevokeLogins
 		if exists && !old.HasOlderLogins && old.Check(u.Password) {
 			revocation = raftstore.RevokeIfDemoted
 		}
-		// The comparison is valid only for that hash, so the write depends on it. A rehash or another request makes it try again.
-		err := s.storeCredential(raftstore.WithRevocation(ctx, revocation), c, u.Superuser, raftstore.IfPresent, old.Hash)
+		// The comparison is valid only for that hash, so the write depends on it. A rehash or another request makes it try again. So does
+		// a user that this node has not seen yet, because no user has the newly salted hash of c.
+		err := s.storeCredential(raftstore.WithRevocation(ctx, revocation), c, u.Superuser, raftstore.IfPresent, cmp.Or(old.Hash, c.Hash))
 		current, exists := s.cluster.Store.View().Credential(c.Kind, c.ID)
 		if isOutdated := errors.Is(err, raftstore.ErrNotFound) && exists && current.Hash != old.Hash; !isOutdated {
 			return err

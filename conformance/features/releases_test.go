@@ -91,19 +91,65 @@ func TestDataOfRelease0120(t *testing.T) {
 		resumed.Want("cleo/cmd", 1, "offline")
 
 		checkSampleOfLevel17(s) // it changes the rules too
+		checkSampleConfinement(s)
+	})
+}
 
-		// The sample's rules allow everything, which hides a confinement.
-		s.ctl("", "acl", "import", testkit.WriteFile(s.t, filepath.Join(s.t.TempDir(), "acl.conf"), []byte(`{deny, all, pubsub, ["closed"]}.`)))
-		s.dial(s.near, "external", login("valve", "anyone", "secret"), "news")
-		if err := s.dial(s.near, "external", login("door", "dora", "secret")).Subscribe("news", 1); !errors.Is(err, packet.NotAuthorized) {
-			s.t.Errorf("the subscription of a confined user: got %v, want %v", err, packet.NotAuthorized)
+// Commit 90654608 (0.13.0) upgraded the directory level18, and wrote testdata/level19.zip and level19.backup. They also have:
+//
+//   - the group "owners", with a rule that excludes retained messages. The user "eve" is a member, and "finn" is one until 2099.
+//   - two sessions of the user "gus", whose list has denied "orders/#" since their messages were queued. The session "pump" has two
+//     kept messages. The session "lift" has one, which has blocked an allowed message since the recording.
+//   - the stopped bridge "hub" with one queued message. Its remote broker has accepted MQTT 5.
+//
+// The test leaves out the sessions of level17 and level18, whose denied messages would make it wait for engine.BacklogWait.
+func TestDataOfRelease0130(t *testing.T) {
+	checkDataOfRelease(t, "testdata/level19", func(s site) {
+		pump, lift := login("pump", "gus", "secret"), login("lift", "gus", "secret")
+		pump.CleanStart, lift.CleanStart = false, false
+		s.ctl(`"queue":1,`, "bridges", "list", "--json")
+		s.ctl(`"orders/pump" is suspended`, "subscriptions", "show", "pump")
+		if path.Base(s.t.Name()) == "directory" { // the backup of a single node has neither the version nor the start of the wait
+			s.ctl(`"proto_ver":"mqttv5"`, "bridges", "list", "--json")
+			s.ctl(`"drop_at":"2027-01-09T21:59:48`, "clients", "search", "lift", "--json")
+			s.dial(s.near, "external", lift).Want("gus/lift", 1, "allowed")
 		}
 
-		s.refused(packet.BadUserNameOrPassword, "lobby", hello("anonymous"))
-		s.ctl("", "config", "set", "auth.user.anonymous", "ignore") // only the stored settings have kept that client out
-		s.ctl("", "config", "set", "auth.jwt.anonymous", "ignore")
-		s.dial(s.near, "lobby", hello("anonymous"))
+		checkSampleOfLevel16(s)
+		checkSampleConfinement(s) // it removes the rule that allows everything
+		checkSampleGroup(s)
+
+		resumed := s.dial(s.near, "external", pump)
+		s.ctl("mqueue_len 2 ", "sessions", "show", "pump")
+		s.ctl("", "acl", "user", "set", "gus", "allow subscribe #")
+		resumed.Want("orders/pump", 1, "first", "second")
 	})
+}
+
+func checkSampleGroup(s site) {
+	s.ctl("owners eve never owners finn 2099-01-01", "acl", "group", "members", "owners")
+	s.ctl("allow publish no-retain hp/cmd", "acl", "group", "show", "owners")
+	for _, name := range []string{"eve", "finn"} {
+		member := s.dial(s.near, "external", login(name, name, "secret"), "hp/state")
+		if err := member.Subscribe("news", 1); !errors.Is(err, packet.NotAuthorized) {
+			s.t.Errorf("a subscription of %s that its group does not allow: got %v, want %v", name, err, packet.NotAuthorized)
+		}
+	}
+}
+
+// checkSampleConfinement checks the confined user, and the stored settings that keep anonymous clients out.
+func checkSampleConfinement(s site) {
+	// The sample's rules allow everything, which hides a confinement.
+	s.ctl("", "acl", "import", testkit.WriteFile(s.t, filepath.Join(s.t.TempDir(), "acl.conf"), []byte(`{deny, all, pubsub, ["closed"]}.`)))
+	s.dial(s.near, "external", login("valve", "anyone", "secret"), "news")
+	if err := s.dial(s.near, "external", login("door", "dora", "secret")).Subscribe("news", 1); !errors.Is(err, packet.NotAuthorized) {
+		s.t.Errorf("the subscription of a confined user: got %v, want %v", err, packet.NotAuthorized)
+	}
+
+	s.refused(packet.BadUserNameOrPassword, "lobby", hello("anonymous"))
+	s.ctl("", "config", "set", "auth.user.anonymous", "ignore") // only the stored settings have kept that client out
+	s.ctl("", "config", "set", "auth.jwt.anonymous", "ignore")
+	s.dial(s.near, "lobby", hello("anonymous"))
 }
 
 func checkSampleOfLevel17(s site) {
@@ -194,8 +240,8 @@ func checkSampleSettings(s site) {
 	s.refused(packet.NotAuthorized, "external", login("unknown", "unknown", "secret"))
 }
 
-// sampleDeadLetters has the number of dead letters in the samples that have any.
-var sampleDeadLetters = map[string]int{"testdata/level17": 2, "testdata/level18": 2}
+// sampleOutbound has the number of dead letters and queued bridge messages in the samples that have any.
+var sampleOutbound = map[string]int{"testdata/level17": 2, "testdata/level18": 2, "testdata/level19": 3}
 
 // checkDataOfRelease starts a node from each of the two samples, and checks what all releases have written before it calls checkMore.
 func checkDataOfRelease(t *testing.T, sample string, checkMore func(site)) {
@@ -212,7 +258,7 @@ func checkDataOfRelease(t *testing.T, sample string, checkMore func(site)) {
 		},
 		"backup": func(s site) {
 			testkit.Must(s.t, s.standalone().Start())
-			s.ctl(fmt.Sprintf("1 retained, 0 delayed and %d outbound", 3+sampleDeadLetters[sample]), "restore", sample+".backup")
+			s.ctl(fmt.Sprintf("1 retained, 0 delayed and %d outbound", 3+sampleOutbound[sample]), "restore", sample+".backup")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

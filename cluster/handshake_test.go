@@ -384,7 +384,7 @@ func TestRefusalNamesTheReleaseToPassThrough(t *testing.T) {
 		t.Errorf("the oldest supported release: %v", v)
 	}
 	err := RefusedError{Verdict: checkCompatible(own, Hello{Level: MinLevel - 1}), Here: true}
-	if !strings.Contains(err.Error(), "upgraded to 0.12.0 first") {
+	if !strings.Contains(err.Error(), "upgraded to 0.13.0 first") {
 		t.Errorf("got %q, want the release to pass through", err.Error())
 	}
 }

@@ -29,10 +29,6 @@ const (
 	maxLinkHello     = 4 << 10         // maximum size of a handshake packet in bytes
 )
 
-// retainedProperty is a user property of CONNECT and CONNACK. It is only sent: release 0.12.0 replicates no retained messages over a link
-// without it.
-const retainedProperty = "retained"
-
 // The user properties of a link's CONNECT that complete its homeAddress. CONNACK has the term too.
 const (
 	toProperty   = "to"
@@ -153,11 +149,10 @@ func (l *Links) keepDialing(ctx context.Context, to linkEnd) {
 
 // properties returns the user properties of this end's CONNECT or CONNACK.
 func (l *Links) properties() []packet.UserProperty {
-	properties := []packet.UserProperty{{Name: retainedProperty, Value: "1"}}
 	if term := l.home.o.Term(); term > 0 {
-		properties = append(properties, packet.UserProperty{Name: termProperty, Value: strconv.FormatUint(term, 10)})
+		return []packet.UserProperty{{Name: termProperty, Value: strconv.FormatUint(term, 10)}}
 	}
-	return properties
+	return nil
 }
 
 // dial establishes a link and returns when it has ended.

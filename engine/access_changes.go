@@ -28,7 +28,6 @@ type revocation struct {
 	demotionCheck callback[func(*ClientInfo) bool]
 	spellings     spellingIndex
 
-	storesBlockedAt              callback[func() bool] // see SetBlockedTimeCheck
 	checksBehind, backlogDropped eventAlarm
 
 	subscriptions, clients                  atomic.Int64 // see Revocations

@@ -200,21 +200,6 @@ func (s *Session) blockedAt() int64 {
 	return 0
 }
 
-// SetBlockedTimeCheck is for a cluster whose members may not all know StoredSession.BlockedAt. While supported returns false, that time is
-// neither stored nor moved, so a wait begins again after a restart or a move. supported must not block or call the engine.
-func (e *Engine) SetBlockedTimeCheck(supported func() bool) {
-	e.revocation.storesBlockedAt.set(supported)
-}
-
-// storedBlockedAt returns blockedAt for the store or for another node.
-func (s *Session) storedBlockedAt() int64 {
-	at := s.blockedAt()
-	if supported := s.e.revocation.storesBlockedAt.get(); at != 0 && supported != nil && !supported() {
-		return 0
-	}
-	return at
-}
-
 // setBlockedAt begins the wait at the given instant, or ends it for 0.
 func (s *Session) setBlockedAt(r recordEdit, at int64) {
 	if at != s.blockedAt() {

@@ -182,20 +182,6 @@ func TestBacklogGoesAfterItHasBlockedAnAllowedMessage(t *testing.T) {
 	}
 }
 
-func TestWaitIsNotStoredBesideOlderNodes(t *testing.T) {
-	withBacklog(t, "orders/#", func(e *engine.Engine) { e.SetBlockedTimeCheck(func() bool { return false }) }, func(x *backlogScene) {
-		x.suspend(3)
-		x.send("news/1", 1)
-		x.elapse(10 * time.Second)
-		x.restart(0)
-		x.login()
-		x.elapse(14 * time.Second)
-		x.want(0, 0)
-		x.elapse(2 * time.Second)
-		x.want(0, 1)
-	})
-}
-
 func TestBacklogStaysWhileItsClientIsOffline(t *testing.T) {
 	withBacklog(t, "orders/#", nil, func(x *backlogScene) {
 		x.suspend(3)

@@ -206,7 +206,7 @@ func (s *Session) offer() (st MoveState, err error) {
 				Found: true, Username: x.Username, HasUsername: x.HasUsername, CleanStart: x.CleanStart, CreatedAt: x.CreatedAt, Zone: x.Zone,
 				Expiry: x.Expiry, ExpireIn: x.expireIn, Seq: x.Seq, Will: x.Will, WillIn: x.willIn, Subscriptions: x.Subscriptions, Releases: x.Releases,
 			}
-			if at := s.storedBlockedAt(); at != 0 {
+			if at := s.blockedAt(); at != 0 {
 				st.BlockedFor = max(now-at, 1)
 			}
 			s.subState.set(subsChanged, false)

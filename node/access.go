@@ -18,7 +18,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/steady"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -44,7 +43,6 @@ const impliedStamp = "/implied-filters"
 func (n *Node) startAccess() {
 	n.engine.SetLoginCheck(n.checkLogin)
 	n.engine.SetWillCheck(n.checkWill)
-	n.engine.SetBlockedTimeCheck(func() bool { return n.meta.HasLevel(featurelevel.BlockedTime) })
 	n.engine.SetDemotionCheck(n.isDemoted)
 	n.engine.OnImpliedFilters(n.reviseAccess)
 	n.acl.revocations = newRevocations(n.engine, n.meta)

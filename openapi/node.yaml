@@ -1798,7 +1798,6 @@ components:
         adopts: {type: boolean, description: 'Whether adopt.from is set.'}
         bridges: {type: array, items: {type: string}, description: The client IDs that this node's bridges use on their remote brokers.}
         awaited: {type: integer, description: Number of imported sessions whose clients have not connected yet.}
-        revision: {type: integer, description: 'The revision of the import operations that the node implements. Nodes that omit it do not report the state `open`.', x-go-type-skip-optional-pointer: true}
         mosquitto_conf: {type: string, description: 'The `mosquitto.conf` that the node runs, if any.', x-go-type-skip-optional-pointer: true}
         adopt_api: {type: boolean, description: Whether `adopt.api` is set., x-go-type-skip-optional-pointer: true}
         links: {type: array, items: {$ref: '#/components/schemas/ImportLink'}, description: The node's own bridges., x-go-type-skip-optional-pointer: true}

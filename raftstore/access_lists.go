@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/fold"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
@@ -71,7 +70,7 @@ func WithConfinement(ctx context.Context) context.Context {
 
 // ConfinesNewUsers reports whether a credential that is added with ctx starts confined, unless it has a list.
 func (s *Store) ConfinesNewUsers(ctx context.Context) bool {
-	return ctx.Value(confinementKey{}) != nil && s.fsm.view().lists.HasConfined && s.HasLevel(featurelevel.Confinement)
+	return ctx.Value(confinementKey{}) != nil && s.fsm.view().lists.HasConfined
 }
 
 // confinementTime returns the field ConfineAt of a command that writes credentials. The writer decides, because a node that has applied
@@ -150,7 +149,7 @@ type editLists struct {
 	Max      int           `json:"max"`
 	MaxRules int           `json:"max_rules"`
 	Confines bool          `json:"confines,omitempty"` // see WithConfinement
-	// ConfinesAll extends Confines to the list of AllClients.
+	// ConfinesAll extends Confines to the list of AllClients. The two differ only in the stored logs of earlier releases.
 	ConfinesAll bool `json:"confines_all,omitempty"`
 }
 
@@ -167,23 +166,15 @@ func CheckAccessList(l *AccessList) error {
 	return checkText("the username", l.Username, maxWho)
 }
 
-// EditAccessLists applies an edit to all of the lists or to none. Errors: [ErrExists], [ErrNotFound], [ErrLimit],
-// [ErrInvalid], and those of [Store.RequireLevel].
+// EditAccessLists applies an edit to all of the lists or to none. Errors: [ErrExists], [ErrNotFound], [ErrLimit], [ErrInvalid].
 func (s *Store) EditAccessLists(ctx context.Context, edit ListEdit, lists ...*AccessList) error {
 	for _, l := range lists {
 		if err := CheckAccessList(l); err != nil {
 			return err
 		}
 	}
-	if slices.ContainsFunc(lists, func(l *AccessList) bool { return slices.ContainsFunc(l.Rules, hasCondition) }) {
-		if err := s.RequireLevel(ctx, featurelevel.Groups); err != nil { // an older node would ignore the condition
-			return err
-		}
-	}
 	confines := ctx.Value(confinementKey{}) != nil
-	return s.do(ctx, cmdEditLists, editLists{
-		edit, lists, time.Now().UnixNano(), s.limits.Credentials, MaxListRules, confines, confines && s.HasLevel(featurelevel.Confinement),
-	})
+	return s.do(ctx, cmdEditLists, editLists{edit, lists, time.Now().UnixNano(), s.limits.Credentials, MaxListRules, confines, confines})
 }
 
 func (t *listTable) edit(c *editLists) (outcome, changes) {

@@ -119,7 +119,7 @@ func (s *Store) restore(r io.Reader, full bool) error {
 
 // install replaces all metadata with the state of another node.
 func (s *Store) install(st *state, from *backupRecord, full bool) error {
-	if err := firstOf(s.checkGroupLevel(st), s.localizeTenants(st, full), s.localize(st, from)); err != nil {
+	if err := firstOf(s.localizeTenants(st, full), s.localize(st, from)); err != nil {
 		return fmt.Errorf("restore backup: %w", err)
 	}
 	if full {

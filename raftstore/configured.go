@@ -3,7 +3,6 @@ package raftstore
 import (
 	"context"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
@@ -20,14 +19,10 @@ type noteConfigured struct {
 	IsStated bool     `json:"stated"`
 }
 
-// NoteConfigured records whether a configuration states the named credentials. It does not wait for a leader or for the feature levels of
-// the members. Errors: [ErrNoLeader], [ErrOlderNode], [ErrUnknownLevel].
+// NoteConfigured records whether a configuration states the named credentials. It does not wait for a leader. Error: [ErrNoLeader].
 func (s *Store) NoteConfigured(ctx context.Context, kind string, names []string, isStated bool) error {
 	if !s.HasLeader() {
 		return ErrNoLeader
-	}
-	if err := s.checkLevel(featurelevel.WithdrawnCredentials); err != nil {
-		return err
 	}
 	return s.do(ctx, cmdNoteConfigured, noteConfigured{kind, names, isStated})
 }

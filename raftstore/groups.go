@@ -11,7 +11,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/raftstore/internal/tree"
 )
 
@@ -139,15 +138,12 @@ func CheckGroupChange(c GroupChange) error {
 }
 
 // ChangeGroups applies all of the changes or none. A user that joins or leaves a group is left with a list that confines it.
-// Errors: *[GroupError], [ErrInvalid], and those of [Store.RequireLevel].
+// Errors: *[GroupError], [ErrInvalid].
 func (s *Store) ChangeGroups(ctx context.Context, changes ...GroupChange) error {
 	for _, c := range changes {
 		if err := CheckGroupChange(c); err != nil {
 			return err
 		}
-	}
-	if err := s.RequireLevel(ctx, featurelevel.Groups); err != nil {
-		return err
 	}
 	err := s.do(ctx, cmdChangeGroups, s.groupCommand(changes))
 	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrLimit) { // an outcome has no details
@@ -339,15 +335,4 @@ func (t *groupTable) setOfUser(username string, old, next []Membership) {
 func (t *groupTable) write(w *streamWriter) {
 	tree.Walk(t.byName, 0, func(_ string, g *Group) bool { return w.record(recGroup, g) })
 	tree.Walk(t.members, 0, func(_ string, m Membership) bool { return w.record(recMembership, m) })
-}
-
-// checkGroupLevel returns an error if st has something that an older member would reject, or would read as a wider grant.
-func (s *Store) checkGroupLevel(st *state) error {
-	if tree.Len(st.groups.byName) == 0 && !st.lists.HasConditions {
-		return nil
-	}
-	if err := s.checkLevel(featurelevel.Groups); err != nil {
-		return invalid("the backup has groups, or rules that exclude retained messages, but %v", err)
-	}
-	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -131,23 +130,4 @@ func TestGroupsAreStored(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestGroupsAndConditionsWaitForAnOlderNode(t *testing.T) {
-	change := GroupChange{Name: "g", Rules: allowing("a")}
-	source := open(t, Options{})
-	testkit.Must(t, source.ChangeGroups(t.Context(), change))
-	var backup bytes.Buffer
-	testkit.Must(t, source.Backup(&backup))
-	testkit.Bubble(t, func(t *testing.T) {
-		s, m := beginJoin(t)
-		m.Level = featurelevel.Groups - 1
-		testkit.Must(t, s.PutMember(t.Context(), m, true))
-		list := &AccessList{Username: "ann", Rules: []AccessRule{{Permission: "allow", Action: "publish", Topic: "a", NoRetain: true}}}
-		for i, err := range []error{s.ChangeGroups(t.Context(), change), s.EditAccessLists(t.Context(), ReplaceLists, list), s.Restore(&backup)} {
-			if err == nil || !strings.Contains(err.Error(), ErrOlderNode.Error()) {
-				t.Errorf("write %d: got %v", i, err)
-			}
-		}
-	})
 }

@@ -73,7 +73,7 @@ type Credential struct {
 	// Version changes when a write ends the logins that were made with the credential; see [Revocation]. The store sets it.
 	Version uint32 `json:"version,omitempty"`
 	// HasOlderLogins means that a password was replaced since Version changed, so a client may still be logged in with an earlier one. A
-	// writer sets it, at featurelevel.WithdrawnCredentials, and the store clears it.
+	// writer sets it, and the store clears it.
 	HasOlderLogins bool `json:"older_logins,omitempty"`
 }
 

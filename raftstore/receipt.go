@@ -16,10 +16,9 @@ type AccessChange struct {
 	Groups bool `json:",omitempty"`
 	// Revoked has the device users whose logins may have ended, by kind.
 	Revoked map[string][]string `json:",omitempty"`
-	// Lists has the usernames of the lists that subscriptions must follow without the usual delay. The store never sets it. A single user
-	// is in List instead, which release 0.12.0 knows.
+	// Lists has the usernames of the lists that subscriptions must follow without the usual delay. The store never sets it.
 	Lists []string `json:",omitempty"`
-	List  string   `json:",omitempty"`
+	List  string   `json:",omitempty"` // only read: release 0.13.0 sends a single username here instead
 }
 
 // receipt collects the changes of access that are made with one context. It is safe for concurrent use.

@@ -13,7 +13,7 @@ import (
 )
 
 // A change of several settings must be atomic, but has no command of its own. It is first stored as one row, the intent. Then its steps
-// are written one by one, and the intent is deleted. Stored logs have these steps, and a member of release 0.12.0 writes and completes them.
+// are written one by one, and the intent is deleted. Stored logs have these steps, and a member of release 0.13.0 writes and completes them.
 //
 // Invariant: [View.Settings] applies the intent on top of the tables, so the change takes effect with that first write. A step is
 // written only while its intent is stored, and the next change completes an intent whose writer has failed.

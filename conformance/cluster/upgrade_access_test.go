@@ -24,7 +24,7 @@ const securedPort, tokenSecret = "1887", "the-token-secret-of-this-suite"
 var securedListener = map[string]string{
 	"listener.tcp.secured": securedPort, "listener.tcp.secured.zone": "secured", "zone.secured.enable_acl": "on",
 	"zone.secured.enable_ban": "on", "zone.external.allow_anonymous": "true", "zone.secured.session_user_mismatch": "reject", retiredGrant: "off",
-	"mqtt.trust_usernames": "on", // the upgrade asks for it, because the mountpoints of anonymous clients have their usernames
+	"mqtt.trust_usernames": "on", // the mountpoints of anonymous clients have their usernames
 }
 
 // inheritedKeys are a restriction, and a grant that the load needs.

@@ -26,6 +26,7 @@ func TestWhoGetsIntoTheSamples(t *testing.T) {
 		"cli/migrate/testdata/level5": {"before", "its-password"}, features + "0.3.0": {}, features + "level10": {},
 		features + "level11": meter, features + "level12": meter, features + "level13": meter, features + "level14": meter,
 		features + "level15": meter, features + "level16": meter, features + "level17": meter, features + "level18": meter,
+		features + "level19": meter,
 	} {
 		for path, programs := range map[string][]string{"directly": {command(t)}, "after " + previous.version: {old, command(t)}} {
 			t.Run(filepath.Base(sample)+" "+path, func(t *testing.T) {

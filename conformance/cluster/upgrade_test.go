@@ -24,7 +24,7 @@ import (
 // release is a release that clusters are upgraded from.
 type release struct{ commit, version string }
 
-var previous = release{"ba568b66ddcf4167cc84517341e608e14fd6f1dc", "0.12.0"}
+var previous = release{"90654608e8f919f3fb59166f444404fb08654816", "0.13.0"}
 
 // unpack puts the files of the release into a folder, from the history of the repository.
 func (r release) unpack(dir string) error {
@@ -47,7 +47,7 @@ func fetchModules() error {
 	}
 	defer os.RemoveAll(dir)
 	trees := []string{"../.."}
-	if previous.unpack(dir) == nil { // else TestUpgrade says why
+	if !previous.isBuilt() && previous.unpack(dir) == nil { // TestUpgrade reports a failure
 		trees = append(trees, dir)
 	}
 	for _, tree := range trees {
@@ -58,11 +58,24 @@ func fetchModules() error {
 	return nil
 }
 
-// build builds the release, and returns the path of its program. The environment can name a program of the previous release.
+// program is where the release stays between runs. Its commit never changes, so it is built only once.
+func (r release) program() string {
+	return filepath.Join(testkit.Root(), "bin", "test", "lacewing-"+r.commit[:12])
+}
+
+func (r release) isBuilt() bool {
+	_, err := os.Stat(r.program())
+	return err == nil
+}
+
+// build returns the path of the release's program, and builds it if necessary. The environment can name another program.
 func (r release) build(t *testing.T) string {
 	t.Helper()
 	if path := os.Getenv("LACEWING_CLUSTER_PREVIOUS"); path != "" {
 		return path
+	}
+	if r.isBuilt() {
+		return r.program()
 	}
 	dir := t.TempDir()
 	if _, err := os.Stat(filepath.Join(testkit.Root(), ".git")); errors.Is(err, os.ErrNotExist) {
@@ -71,25 +84,23 @@ func (r release) build(t *testing.T) string {
 	if err := r.unpack(dir); err != nil {
 		testkit.Unavailable(t, err.Error())
 	}
-	program := filepath.Join(programDir, "lacewing-"+r.version)
-	if _, err := os.Stat(program); err != nil { // another test may have built it
-		testkit.Must(t, testkit.GoBuild(testkit.Target{Dir: dir, Package: ".", Static: true, Flags: unoptimized()}, program))
-	}
-	return program
+	partial := fmt.Sprint(r.program(), ".", os.Getpid()) // an interrupted build must not count as finished
+	testkit.Must(t, testkit.GoBuild(testkit.Target{Dir: dir, Package: ".", Static: true, Flags: unoptimized()}, partial))
+	testkit.Must(t, os.Rename(partial, r.program()))
+	return r.program()
 }
 
-// unoptimized returns flags that shorten the build of a release. They cover the largest packages that this tree's build
-// does not share with it, except those that carry messages.
+// unoptimized returns flags that shorten the build of a release. They cover the packages above the engine and the metadata, which
+// any change to those recompiles. All other packages have the flags of the merge check, and so come from its cache unless they differ.
 func unoptimized() (flags []string) {
-	flags = []string{"-gcflags=github.com/redis/...=-N -l -dwarf=false"}
-	for _, dir := range []string{"plugins", "impl", "gen", "ctl", "migrate", "node"} {
+	for _, dir := range []string{"plugins", "impl", "cli", "node"} {
 		flags = append(flags, "-gcflags=./"+dir+"/...=-N -l -dwarf=false")
 	}
 	return flags
 }
 
 // newFeatures are commands that need the unreleased feature level. Their arguments are separated by "|".
-var newFeatures = []string{"acl|group|set|owners|allow subscribe hp/#", "acl|user|set|owner|allow publish no-retain hp/#"}
+var newFeatures []string
 
 // TestUpgrade upgrades a secured cluster from the last release, with the offline devices of two tenants, a schema in a file and a sink
 // with a backlog. The devices have broadcasts on disk, and one node has inherited its access settings.
@@ -104,6 +115,7 @@ func TestUpgrade(t *testing.T) {
 		access.check()
 		suspended.check()
 		r.checkInherited(t, heir)
+		r.checkSearch(t)
 		pipeline.publish()
 		fleet.broadcast(t)
 	}
@@ -116,11 +128,25 @@ func TestUpgrade(t *testing.T) {
 	r.finish(t)
 }
 
+func TestPreviousReleaseCannotJoinAnUpgradedCluster(t *testing.T) {
+	needNetwork(t)
+	nodes := testkit.NewNodes(t, "lacewing", 2, map[string]string{"cluster.discovery": "manual"})
+	member, old := nodes[0], nodes[1]
+	member.Program, old.Program = command(t), previous.build(t)
+	for _, n := range nodes {
+		n.Start(t)
+		testkit.Must(t, n.Process.Await(func() error { return n.Ctl("health").Run() }))
+	}
+	out, err := old.Ctl("cluster", "join", "lacewing1@"+member.Settings["cluster.listen"]).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "runs an older release than all members") {
+		t.Errorf("got %v and %q, want a refusal that names the release", err, out)
+	}
+}
+
 func securedSettings(t *testing.T) map[string]string {
 	settings := pipelineSettings(writeSchema(t))
 	maps.Copy(settings, tenantListeners)
 	maps.Copy(settings, securedListener)
-	settings["auth.http.auth_req.answer"] = "status" // the choice that the upgrade asks for, in a value that both releases know
 	return settings
 }
 
@@ -180,6 +206,18 @@ func (r *lossRun) upgradeAll(t *testing.T, afterRestart func()) {
 	r.run(t, 0, lostDisk)
 	for _, b := range backlogs {
 		r.must(t, b.check(r.randomNode()))
+	}
+}
+
+// checkSearch checks that all nodes answer the client search of each node, whose query depends on the release and on the filter.
+func (r *lossRun) checkSearch(t *testing.T) {
+	for _, n := range r.nodes {
+		for _, path := range []string{"/api/lacewing/v1/clients", "/api/lacewing/v1/clients?username=" + suspendedUser} {
+			r.must(t, r.poll("all nodes answer the search of "+n.Name, agreeWithin, func() (bool, string) {
+				a, err := n.call("GET", path, nil)
+				return err == nil && a.Decode(nil) == nil && a.Header.Get("X-Cluster-Partial") == "", fmt.Sprint(a.Status, a.Header, err)
+			}))
+		}
 	}
 }
 

@@ -148,7 +148,7 @@ func (r *Record) announce(ctx context.Context, kind string, stated []Credential)
 	r.share(ctx)
 }
 
-// Share repeats what Apply could not tell the cluster, which may have had no leader, or a member of an earlier release.
+// Share repeats what Apply could not tell the cluster, which may have had no leader.
 func (r *Record) Share(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,28 +14,12 @@ package featurelevel
 
 const (
 	// Current is the level of this source tree.
-	Current = 19
+	Current = 20
 	// Min is the lowest level with which a node may connect to this one. It applies only to the handshake: after all nodes have been
 	// stopped and upgraded, their rows in the member table still have older levels.
-	Min = 18
+	Min = 19
 	// MinRelease is the release with the level Min.
-	MinRelease = "0.12.0"
+	MinRelease = "0.13.0"
 )
 
 // The level from which nodes support each feature that Min lacks follows here, as one constant for each feature.
-
-// BlockedTime is the level from which a stored or moved session says when its denied messages began to block allowed ones.
-const BlockedTime = 19
-
-// ConnectorState is the level from which a cluster records the deletions of connectors, and more of a bridge's state in its lease.
-const ConnectorState = 19
-
-// WithdrawnCredentials is the level from which a cluster records which credentials a configuration has created, and which users may
-// have logins with an earlier password.
-const WithdrawnCredentials = 19
-
-// Confinement is the level from which new users start confined, and the list for all clients stays confining when it is emptied.
-const Confinement = 19
-
-// Groups is the level from which a cluster stores access groups, and rules of users that exclude retained messages.
-const Groups = 19

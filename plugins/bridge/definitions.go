@@ -12,7 +12,6 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -60,7 +59,7 @@ func parseSettings(base *config.Config, bridge string, values map[string]string)
 	}
 	s := readSettings(cfg, bridge)
 	s.source = plugins.SourceAPI
-	if stated := stored["proto_ver"]; stated == "" || stated == autoVersion { // also among EMQ's defaults, and older nodes lack the value
+	if stated := stored["proto_ver"]; stated == "" || stated == autoVersion { // also among EMQ's defaults
 		s.protocol = autoVersion
 		delete(stored, "proto_ver")
 	}
@@ -158,28 +157,14 @@ func (p *plugin) parseRequest(bridge string, values map[string]string) (*setting
 
 // PutBridge implements plugins.Bridging.
 func (p *plugin) PutBridge(ctx context.Context, bridge string, values map[string]string) error {
-	s, stored, err := p.parseRequest(bridge, values)
+	_, stored, err := p.parseRequest(bridge, values)
 	switch {
 	case err != nil:
 		return err
 	case bridge == "test":
 		return fmt.Errorf("%w: the name test is reserved", plugins.ErrBadConfig)
-	case s.hasNewSettings():
-		if err := p.env.Store.RequireLevel(ctx, featurelevel.ConnectorState); err != nil {
-			return err
-		}
 	}
 	return outbox.Write(ctx, p.env.Store, definitionPrefix+bridge, stored)
-}
-
-// hasNewSettings reports whether a node of release 0.12.0 would reject the definition.
-func (s *settings) hasNewSettings() bool {
-	for key := range s.shown {
-		if key == "drop_offline" || key == "notification_local_only" || strings.HasPrefix(key, "forward_qos.") {
-			return true
-		}
-	}
-	return s.protocol == preferV5 || s.config.String(s.key+".verify") == verifyCommonName
 }
 
 // DeleteBridge implements plugins.Bridging.

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -66,9 +65,6 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 		b.vacantSince = time.Now()
 	}
 	free := func(d time.Duration) bool { return !b.vacantSince.IsZero() && time.Since(b.vacantSince) >= d }
-	if !store.HasLevel(featurelevel.ConnectorState) {
-		p.Destination = ""
-	}
 	next := l
 	switch {
 	case mine && !p.started:

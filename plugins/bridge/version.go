@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
 
@@ -106,11 +105,8 @@ func (b *bridge) recordedVersion(s *settings) packet.Version {
 
 // versionFor returns the record that applies under the lease l, which may never have been held.
 func (b *bridge) versionFor(l lease) versionRecord {
-	switch {
-	case !l.Since.IsZero():
+	if !l.Since.IsZero() {
 		return l.Version
-	case !b.env.Store.HasLevel(featurelevel.ConnectorState): // an older node may take the session over
-		return ""
 	}
 	return b.note.version()
 }
@@ -125,12 +121,10 @@ func (b *bridge) recordVersion(a attempt) {
 		b.log.Info("bridge has chosen its protocol version", "proto_ver", versionName(a.version))
 	}
 	b.note.setVersion(record)
-	if b.env.Store.HasLevel(featurelevel.ConnectorState) {
-		b.amendLease(func(l *lease) (changed bool) {
-			changed, l.Version = l.Version != record, record
-			return changed
-		})
-	}
+	b.amendLease(func(l *lease) (changed bool) {
+		changed, l.Version = l.Version != record, record
+		return changed
+	})
 }
 
 // describeVersion returns the name of the version that the bridge uses, or "" if that is not decided.

@@ -135,7 +135,7 @@ func (e *Engine) FileDigests() map[string][]byte {
 		digests[name] = h.Sum(nil)[:12]
 	}
 	for name, r := range f.Rules {
-		// Release 0.12.0 compares its digests with these, so their input must not change.
+		// Release 0.13.0 compares its digests with these, so their input must not change.
 		r.KeepStrings = !r.KeepStrings
 		if r.DeadLetterLimit > 0 { // the file does not set dead_letters
 			r.DeadLetters, r.DeadLetterLimit = false, 0
@@ -144,7 +144,7 @@ func (e *Engine) FileDigests() map[string][]byte {
 	}
 	for name, s := range f.Sinks {
 		s.Settings = maps.Clone(s.Settings)
-		delete(s.Settings, sink.LikeEMQX) // release 0.12.0 leaves it out too
+		delete(s.Settings, sink.LikeEMQX) // release 0.13.0 leaves it out too
 		add("sink "+name, s)
 	}
 	for name, s := range f.Schemas {

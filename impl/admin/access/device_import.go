@@ -17,7 +17,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/membudget"
 	"github.com/lacewing-mqtt/lacewing/internal/password"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
@@ -328,11 +327,10 @@ func (s *Service) runImport(ctx context.Context, j *userImport, rows []importRow
 	for len(rows) > 0 {
 		var batch []raftstore.Credential
 		view := s.cluster.Store.View() // hashing takes long, and a user may have been demoted meanwhile
-		marksLogins := s.cluster.Store.HasLevel(featurelevel.WithdrawnCredentials)
 		for size := 0; len(rows) > 0 && len(batch) < importBatchUsers && size < importBatchBytes; rows = rows[1:] {
 			c := rows[0].credential
 			old, exists := view.Credential(c.Kind, c.ID)
-			c.HasOlderLogins = exists && marksLogins
+			c.HasOlderLogins = exists
 			if rows[0].keepsFlag {
 				c.Superuser = old.Superuser
 			}

@@ -14,7 +14,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/userfile"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -158,10 +157,6 @@ func (s *Service) addCredential(ctx context.Context, c raftstore.Credential, sup
 	if s.cluster.Store.ConfinesNewUsers(ctx) && l != nil && l.IsDeleted() && !conv.Deref(superuser) {
 		admin.Warn(ctx, "user %.100q starts confined, because lists are in use: "+confinedAdvice, c.ID)
 	}
-	wouldBeConfined := s.listsConfine(CredentialKind(c.Kind)) && s.cluster.Store.View().HasAccessLists()
-	if wouldBeConfined && l == nil && !conv.Deref(superuser) && !s.cluster.Store.HasLevel(featurelevel.Confinement) {
-		admin.Warn(ctx, `user %.100q has no list, and does not start confined while a node runs an older release; give it rules with "lacewing ctl acl user set"`, c.ID)
-	}
 	return nil
 }
 
@@ -169,22 +164,17 @@ const confinedAdvice = `it may use only the topics that a rule allows; give it r
 
 // withNewUsersConfined returns the context for a write that may add users. Deleting a user and adding it again must not free it.
 func (s *Service) withNewUsersConfined(ctx context.Context, kind CredentialKind) context.Context {
-	if s.listsConfine(kind) {
+	if kind == ByUsername && s.cluster.Config().KeepsListsConfining() {
 		return raftstore.WithConfinement(ctx)
 	}
 	return ctx
-}
-
-// listsConfine reports whether the settings let access lists confine the new users of a kind.
-func (s *Service) listsConfine(kind CredentialKind) bool {
-	return kind == ByUsername && s.cluster.Config().KeepsListsConfining()
 }
 
 // changePassword stores c for an existing user. If u asks for it, it ends the user's logins, unless its rights stay as they are and all
 // logins had this password.
 func (s *Service) changePassword(ctx context.Context, c raftstore.Credential, u api.DeviceUserPassword) error {
 	if !conv.Deref(u.Disconnect) {
-		c.HasOlderLogins = s.cluster.Store.HasLevel(featurelevel.WithdrawnCredentials)
+		c.HasOlderLogins = true
 		return s.storeCredential(ctx, c, u.Superuser, raftstore.IfPresent, "")
 	}
 	for {

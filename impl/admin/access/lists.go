@@ -258,11 +258,7 @@ func (s Lists) Delete(ctx context.Context, username string, unconfine bool) (app
 // confirmSubscriptions is [admin.Cluster.ConfirmAccess] that also has the subscriptions checked against the lists of the given users.
 func (s Lists) confirmSubscriptions(ctx context.Context, usernames []string) (pending []string) {
 	change := raftstore.TakeChange(ctx)
-	if len(usernames) == 1 && usernames[0] != AllClients {
-		change.List = usernames[0]
-	} else {
-		change.Lists = usernames
-	}
+	change.Lists = usernames
 	_, pending = admin.ConfirmAccessBy(ctx, s.cluster, admin.AskConfirm.With(change))
 	return pending
 }

@@ -64,7 +64,6 @@ type request struct {
 	Data     []byte        `json:",omitempty"`
 	Stamp    engine.Stamp  `json:",omitzero"`
 	Complete bool          `json:",omitempty"` // of stepEnd: the whole backup or restore has succeeded
-	Mark     bool          `json:",omitempty"` // of stepInstall, and only sent: without it, release 0.12.0 does not mark the restore as incomplete
 	Partial  bool          `json:",omitempty"` // of stepSnapshot: leave out what cannot be read
 
 	Files    []File            `json:",omitempty"` // of stepRefresh

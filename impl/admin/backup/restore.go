@@ -88,7 +88,7 @@ func (r *restore) run(ctx context.Context, file io.Reader) error {
 		return refused("%v; nothing has changed", err)
 	}
 	ctx = context.WithoutCancel(ctx) // the restored settings may close the caller's connection
-	if _, err := c.call(ctx, leader, request{Step: stepInstall, Mark: true}, callTimeout); err != nil {
+	if _, err := c.call(ctx, leader, request{Step: stepInstall}, callTimeout); err != nil {
 		return refused("cannot restore the metadata: %v; no sessions or messages have changed", err)
 	}
 	if err := r.load(ctx, leader, stored.reader()); err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -27,12 +26,7 @@ func (s *Service) collectUpgradeSettings(ctx context.Context) raftstore.UpgradeS
 	limited, cancel := context.WithTimeout(ctx, admin.NodeTimeout)
 	defer cancel()
 	nodes, all := s.o.Cluster.Nodes(), raftstore.UpgradeSettings{}
-	settings, errs := admin.OnEach(limited, nodes, func(ctx context.Context, n admin.Node) (map[string]string, error) {
-		if settings, err := askUpgradeSettings.With(struct{}{})(ctx, n); err == nil {
-			return settings, nil
-		}
-		return deriveUpgradeSettings(ctx, n)
-	})
+	settings, errs := admin.OnEach(limited, nodes, askUpgradeSettings.With(struct{}{}))
 	for i, n := range nodes {
 		if errs[i] == nil {
 			all[n.ID()] = settings[i]
@@ -41,19 +35,6 @@ func (s *Service) collectUpgradeSettings(ctx context.Context) raftstore.UpgradeS
 		}
 	}
 	return all
-}
-
-// deriveUpgradeSettings finds the settings of a member of release 0.12.0, which lacks askUpgradeSettings, by their source.
-func deriveUpgradeSettings(ctx context.Context, n admin.Node) (map[string]string, error) {
-	const describe admin.Query[struct{}, []struct{ Key, Source, Stated string }] = "settings.describe"
-	rows, err := describe.With(struct{}{})(ctx, n)
-	settings := map[string]string{}
-	for _, row := range rows {
-		if strings.HasSuffix(row.Source, "upgrade.json") {
-			settings[row.Key] = row.Stated
-		}
-	}
-	return settings, err
 }
 
 // giveUpgradeSettings gives the members their settings before the metadata is restored, so that no node ever applies that metadata
@@ -71,8 +52,8 @@ func (s *Service) giveUpgradeSettings(ctx context.Context, heirs []raftstore.Hei
 		if errs[i] == nil {
 			ready = append(ready, n)
 		} else if !byID[n.ID()].IsOriginal {
-			return false, refused("node %s needs the settings that an upgrade had stored on the original node, but it is down or runs an earlier "+
-				"release; start, upgrade or remove it; nothing has changed", n.Name())
+			return false, refused("node %s needs the settings that an upgrade had stored on the original node, but it is down; "+
+				"start or remove it; nothing has changed", n.Name())
 		}
 	}
 	notes, errs := admin.OnEach(ctx, ready, func(ctx context.Context, n admin.Node) ([]string, error) {

@@ -21,12 +21,12 @@ type Service struct {
 func New(c *admin.Cluster, samples Samples, bans *access.Service) *Service {
 	s := &Service{cluster: c, samples: samples, access: bans}
 	askSearch.Answer(c.Queries, s.search)
+	askSearchOf013.Answer(c.Queries, s.search)
 	askClient.Answer(c.Queries, s.detail)
 	askQueue.Answer(c.Queries, s.queue)
 	askSubscriptions.Answer(c.Queries, s.subscriptions)
 	askMatching.Answer(c.Queries, s.matching)
 	askAct.Answer(c.Queries, s.act)
-	askSearchExact.Answer(c.Queries, s.search)
 	askEntries.Answer(c.Queries, s.entries)
 	askSubscribers.Answer(c.Queries, s.subscribers)
 	askChange.Answer(c.Queries, s.change)

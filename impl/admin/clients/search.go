@@ -10,10 +10,10 @@ import (
 )
 
 // askSearch is the query for one node's part of a client search.
-const askSearch admin.Query[clientSearch, part[api.Client]] = "search"
+const askSearch admin.Query[clientSearch, part[api.Client]] = "clients.search"
 
-// askSearchExact is askSearch with Exact. Release 0.12.0 sends both queries, so both must be answered.
-const askSearchExact admin.Query[clientSearch, part[api.Client]] = "clients.search"
+// askSearchOf013 is only answered. Release 0.13.0 sends it in place of askSearch if Exact is empty.
+const askSearchOf013 admin.Query[clientSearch, part[api.Client]] = "search"
 
 // clientSearch holds the arguments of askSearch.
 type clientSearch struct {
@@ -38,11 +38,7 @@ func (s *Service) Search(ctx context.Context, p api.SearchClientsParams) (api.Cl
 	if name := conv.Deref(p.Username); name != "" {
 		q.Exact.Usernames = []string{name}
 	}
-	ask := askSearch
-	if !q.Exact.isEmpty() {
-		ask = askSearchExact
-	}
-	parts, err := ask.Ask(ctx, s.cluster, conv.Deref(p.Node), q)
+	parts, err := askSearch.Ask(ctx, s.cluster, conv.Deref(p.Node), q)
 	if err != nil {
 		return api.Clients{}, err
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -61,7 +60,7 @@ func (s *Rules) PutRule(ctx context.Context, name string, mode PutMode, edit fun
 			return err
 		}
 		r.Created, added = created, rules.Rule{}
-		if old == nil && store.RequireLevel(ctx, featurelevel.RuleCreation) == nil {
+		if old == nil {
 			r.Created = time.Now().UTC()
 			added = r
 		}

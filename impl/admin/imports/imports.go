@@ -27,9 +27,6 @@ const (
 
 const retainerStorageKey = "retainer.storage_type"
 
-// importRevision is only sent: `lacewing migrate` of release 0.12.0 refuses a node that reports less.
-const importRevision = 2
-
 // maxListedClients limits how many client IDs an import status lists.
 const maxListedClients = 10
 
@@ -115,8 +112,8 @@ func (im *Service) ownStatus(context.Context, struct{}) (api.ImportNode, error) 
 	awaited, adopted := im.cluster.Engine.PendingImports(), im.cluster.Engine.Handovers()
 	s := api.ImportNode{
 		Node: im.cluster.NodeName(), Adopts: im.cluster.Engine.HasPredecessor(), Bridges: []string{},
-		Revision: importRevision, AdoptApi: cfg.Has("adopt.api") && cfg.Secret("adopt.api").Reveal() != "",
-		Awaited: len(awaited), Names: append([]string{}, awaited[:min(len(awaited), maxListedClients)]...),
+		AdoptApi: cfg.Has("adopt.api") && cfg.Secret("adopt.api").Reveal() != "",
+		Awaited:  len(awaited), Names: append([]string{}, awaited[:min(len(awaited), maxListedClients)]...),
 		AdoptedSessions: adopted.Sessions, AdoptedMessages: adopted.Messages, AdoptFailures: adopted.Failed,
 	}
 	if cfg.Mosquitto() != nil {

@@ -29,7 +29,7 @@ type memberState struct {
 	Running   []string          // its plugins
 	Set       map[string]string // the values that any layer sets
 	Defaults  map[string]string // the other values, if they are samples or decide access
-	// Auto lists the guards whose value is auto. Set and Defaults have the nearest explicit value for them. Release 0.12.0 sends and
+	// Auto lists the guards whose value is auto. Set and Defaults have the nearest explicit value for them. Release 0.13.0 sends and
 	// reads this form.
 	Auto  []string
 	Notes []byte // the joinNotes of a member that is new itself

@@ -114,7 +114,7 @@ type checklistItem struct {
 	once             func(*Checker, context.Context) []finding // runs on the node that has received the request
 	needsCopies      bool                                      // it is skipped if sessions are not replicated
 	// revision is appended to the ID in the query once a release has made the check stricter. The item is then unknown in a mixed cluster.
-	// Release 0.12.0 asks for the present revisions, so none may be removed.
+	// Release 0.13.0 asks for the present revisions, so none may be removed.
 	revision string
 	// alarms are the item's subject, so the item "alerts" ignores them. If alarmFix is set, each of them is a finding.
 	alarms   []*alarm.Definition

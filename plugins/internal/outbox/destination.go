@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
@@ -43,7 +42,7 @@ const deletionPrefix = "deleted/"
 // RecordDeletion lets the nodes that are down now tell a later connector of this queue from an edited one. A single node needs no
 // record, which would prevent it from joining a cluster.
 func RecordDeletion(ctx context.Context, s *raftstore.Store, queue string) error {
-	if len(s.Members()) == 1 || !s.HasLevel(featurelevel.ConnectorState) {
+	if len(s.Members()) == 1 {
 		return nil
 	}
 	return Write(ctx, s, deletionPrefix+queue, rand.Text()[:12])

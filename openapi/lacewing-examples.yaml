@@ -919,15 +919,15 @@ list_nodes:
         running: true, safe_to_stop: true, self: true, sessions: 135, uptime: 86400}
     majority: true
 drain_node:
-  skip: it needs a second node to take the sessions
-  parameters: {node: emqx@127.0.0.1}
+  given: [spare_node]
+  parameters: {node: emqx@10.0.0.3}
 force_drain_node:
-  skip: it needs a second node
-  parameters: {node: emqx@127.0.0.1}
+  given: [spare_node]
+  parameters: {node: emqx@10.0.0.3}
 stop_draining_node:
   parameters: {node: emqx@127.0.0.1}
 remove_node:
-  skip: it needs a second node, whose removal cannot be undone
+  given: [drained_node]
   parameters: {node: emqx@10.0.0.3}
 create_backup:
   varies: [body]

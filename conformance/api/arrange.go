@@ -357,9 +357,18 @@ func (w *scene) switched(ctx context.Context) error {
 	return w.plugin(ctx, name, !on)
 }
 
-// plugin starts or stops a plugin, if the server has it, and schedules the return to its previous state.
+// plugin starts or stops a plugin on every node that has it, and schedules the return to its previous state.
 func (w *scene) plugin(ctx context.Context, name string, active bool) error {
-	now, there, err := w.t.pluginState(ctx, name)
+	for _, m := range w.t.members {
+		if err := w.pluginOfNode(ctx, m.name, name, active); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *scene) pluginOfNode(ctx context.Context, node, name string, active bool) error {
+	now, there, err := w.t.pluginState(ctx, node, name)
 	if err != nil || !there {
 		return err
 	}
@@ -369,21 +378,21 @@ func (w *scene) plugin(ctx context.Context, name string, active bool) error {
 		}
 	}
 	w.undo = append(w.undo, func(ctx context.Context) error {
-		left, _, err := w.t.pluginState(ctx, name)
+		left, _, err := w.t.pluginState(ctx, node, name)
 		if err != nil || left == now {
 			return err
 		}
-		return w.t.switchPlugin(ctx, name, now)
+		return w.t.switchPlugin(ctx, node, name, now)
 	})
 	if now == active {
 		return nil
 	}
-	return w.t.switchPlugin(ctx, name, active)
+	return w.t.switchPlugin(ctx, node, name, active)
 }
 
 // pluginState reports whether a plugin is active and whether it exists.
-func (t *Target) pluginState(ctx context.Context, name string) (active, there bool, err error) {
-	data, err := t.data(ctx, call{method: http.MethodGet, path: t.path("nodes/%s/plugins/", t.Node)})
+func (t *Target) pluginState(ctx context.Context, node, name string) (active, there bool, err error) {
+	data, err := t.data(ctx, call{method: http.MethodGet, path: t.path("nodes/%s/plugins/", node)})
 	if err != nil {
 		return false, false, err
 	}
@@ -396,12 +405,12 @@ func (t *Target) pluginState(ctx context.Context, name string) (active, there bo
 	return active, there, nil
 }
 
-func (t *Target) switchPlugin(ctx context.Context, name string, active bool) error {
-	c := call{method: http.MethodPut, path: "api/v2/nodes/" + t.Node + "/plugins/" + name, body: object("active", active)}
+func (t *Target) switchPlugin(ctx context.Context, node, name string, active bool) error {
+	c := call{method: http.MethodPut, path: "api/v2/nodes/" + node + "/plugins/" + name, body: object("active", active)}
 	if t.v3() {
 		verb := map[bool]string{true: "load", false: "unload"}[active]
 		// A plugin that owns a listener can only be switched through the other listener.
-		c = call{method: http.MethodPut, path: "api/v3/nodes/" + t.Node + "/plugins/" + name + "/" + verb}
+		c = call{method: http.MethodPut, path: "api/v3/nodes/" + node + "/plugins/" + name + "/" + verb}
 		if strings.HasSuffix(name, "_management") {
 			c.on = onDashboard
 		}
@@ -464,8 +473,10 @@ func (w *scene) gone(ctx context.Context, id string) error {
 var errNotReached = errors.New("the server did not reach the state that the example shows")
 
 // poll waits up to settle for a condition.
-func poll(so func() (bool, error)) error {
-	deadline := time.Now().Add(settle)
+func poll(so func() (bool, error)) error { return pollFor(settle, so) }
+
+func pollFor(timeout time.Duration, so func() (bool, error)) error {
+	deadline := time.Now().Add(timeout)
 	for {
 		ok, err := so()
 		if ok || err != nil {

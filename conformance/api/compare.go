@@ -38,6 +38,11 @@ type comparison struct {
 	from, to  time.Time
 	varies    []string // see [openapi.Example]
 
+	members []clusterMember
+	node    string   // the member that the expected value names
+	split   []string // JSON pointers of the parts that have been reduced to the rows of that member
+	differ  []string // see [Nodes]
+
 	literal int      // number of values compared literally
 	further []string // JSON pointers of permitted extra rows in the response
 }
@@ -66,13 +71,21 @@ func (c *comparison) answer(want Answer, got Answer) []Diff {
 	if want.Body != nil && want.MediaType != got.MediaType {
 		diffs = append(diffs, Diff{What: fmt.Sprintf("media type %q, want %q", got.MediaType, want.MediaType)})
 	}
+	return append(diffs, c.compare(nil, want.Body, got.Body)...)
+}
+
+// compare compares a part of a body by the rules of its document.
+func (c *comparison) compare(at []string, want, got any) []Diff {
 	if c.doc == openapi.Lacewing {
-		return append(diffs, c.excerpt(nil, want.Body, got.Body)...)
+		return c.excerpt(at, want, got)
 	}
-	return append(diffs, c.value(nil, want.Body, got.Body)...)
+	return c.value(at, want, got)
 }
 
 func (c *comparison) value(at []string, want, got any) []Diff {
+	if diffs, isCompared := c.onCluster(at, want, got); isCompared {
+		return diffs
+	}
 	for _, f := range c.rules.Fields {
 		if f.At.matches(at) && f.scoped(c.doc, c.id, c.elsewhere) {
 			if err := c.form(f.Must, f.pattern, want, got); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -73,6 +74,7 @@ func withTarget(t *Target, ex openapi.Example) openapi.Example {
 		}
 		return v
 	}
+	ex.Path = strings.Replace(ex.Path, spareNodeName, url.PathEscape(t.Spare), 1)
 	ex.Request, ex.Response = transform(nil, ex.Request, replace), transform(nil, ex.Response, replace)
 	return ex
 }
@@ -132,6 +134,11 @@ func (w *scene) give(ctx context.Context, state string) error {
 	switch state {
 	case "own_node", "new_node":
 		return nil
+	case "spare_node":
+		w.takeSpare()
+		return nil
+	case "drained_node":
+		return w.drainSpare(ctx)
 	case "auth_username":
 		return w.plugin(ctx, "emqx_auth_username", true)
 	case "client":
@@ -183,7 +190,7 @@ func cannotGive(t *Target, ex openapi.Example) string {
 	switch {
 	case t.Dashboard == "":
 		return "the address of the dashboard listener is unknown"
-	case slices.ContainsFunc(ex.Given, func(state string) bool { return strings.HasSuffix(state, "_node") }):
+	case slices.Contains(ex.Given, "own_node") || slices.Contains(ex.Given, "new_node"):
 		return "the example needs a node with the default settings, or makes a change that cannot be undone"
 	}
 	return ""

@@ -17,15 +17,11 @@ import (
 
 const lacewingPrefix = "api/lacewing/v1/"
 
-// checkUnused returns an error if the server has objects that the examples could replace or delete, or several nodes.
+// checkUnused returns an error if the server has objects that the examples could replace or delete.
 func (t *Target) checkUnused(ctx context.Context) error {
-	for _, check := range []struct {
-		path, field string
-		most        int
-	}{
-		{"nodes", "items", 1}, {"tenants", "items", 0}, {"streams", "items", 0}, {"rules", "items", 0}, {"sinks", "items", 0},
-		{"bridges", "items", 0}, {"device_users", "items", 0}, {"bans", "items", 0}, {"delayed", "items", 0},
-		{"acl/users", "items", 0}, {"acl/all_clients", "rules", 0}, {"acl", "source", 0},
+	for _, check := range []struct{ path, field string }{
+		{"tenants", "items"}, {"streams", "items"}, {"rules", "items"}, {"sinks", "items"}, {"bridges", "items"}, {"device_users", "items"},
+		{"bans", "items"}, {"delayed", "items"}, {"acl/users", "items"}, {"acl/all_clients", "rules"}, {"acl", "source"},
 	} {
 		answer, err := t.send(ctx, call{method: http.MethodGet, path: lacewingPrefix + check.path})
 		if err != nil {
@@ -33,8 +29,8 @@ func (t *Target) checkUnused(ctx context.Context) error {
 		}
 		value := member(answer.Body, check.field)
 		rows, _ := value.([]any)
-		if answer.Status != http.StatusOK || len(rows) > check.most || value == "cluster" {
-			return fmt.Errorf("the examples of the Lacewing API need an empty single node, such as that of \"lacewing ctl dev cluster --nodes 1\", "+
+		if answer.Status != http.StatusOK || len(rows) > 0 || value == "cluster" {
+			return fmt.Errorf("the examples of the Lacewing API need an empty node or cluster, such as that of \"lacewing ctl dev cluster\", "+
 				"because they replace and delete objects; GET /%s returned %.200s", check.path, answer.line())
 		}
 	}
@@ -48,6 +44,9 @@ func needsAdminUser(op *openapi3.Operation) bool {
 
 // excerpt checks that a response has everything that its example shows. It may have further fields and rows.
 func (c *comparison) excerpt(at []string, want, got any) (diffs []Diff) {
+	if diffs, isCompared := c.onCluster(at, want, got); isCompared {
+		return diffs
+	}
 	if reflect.TypeOf(want) != reflect.TypeOf(got) {
 		return []Diff{diff(at, "%s, want %s", show(got), show(want))}
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -100,7 +101,8 @@ type Result struct {
 	ID         string           `json:"id"`
 	Section    string           `json:"section"`
 	Documented bool             `json:"documented"`
-	Request    string           `json:"request"` // as sent
+	Request    string           `json:"request"`           // as sent
+	SentTo     []string         `json:"sent_to,omitempty"` // the peers that got the request; after a failure, the last one has failed
 	Expected   Answer           `json:"-"`
 	Got        Answer           `json:"-"`
 	Diffs      []Diff           `json:"diffs,omitempty"`
@@ -156,6 +158,10 @@ func NewReplay(doc openapi.Document, now time.Time) (*Replay, error) {
 	}
 	for _, ex := range r.Examples {
 		r.byID[ex.ID] = ex
+	}
+	if i := slices.IndexFunc(r.Examples, removesSpare); i >= 0 { // all other examples need the whole cluster
+		last := r.Examples[i]
+		r.Examples = append(slices.Delete(r.Examples, i, i+1), last)
 	}
 	r.Offset = (now.Unix() - sampleTime + 30*day) / day * day
 	return r, nil
@@ -272,16 +278,18 @@ func (r *Replay) named(ex openapi.Example, node string) openapi.Example {
 	if node == sample {
 		return ex
 	}
-	rename := func(v any) any {
-		return renameKeys(transform(nil, v, func(_ []string, v any) any {
-			if s, ok := v.(string); ok {
-				return strings.ReplaceAll(s, sample, node)
-			}
-			return v
-		}), sample, node)
-	}
-	ex.Request, ex.Response = rename(ex.Request), rename(ex.Response)
+	ex.Request, ex.Response = renamed(ex.Request, sample, node), renamed(ex.Response, sample, node)
 	return ex
+}
+
+// renamed returns a copy of v with another name for a node.
+func renamed(v any, from, to string) any {
+	return renameKeys(transform(nil, v, func(_ []string, v any) any {
+		if s, ok := v.(string); ok {
+			return strings.ReplaceAll(s, from, to)
+		}
+		return v
+	}), from, to)
 }
 
 func renameKeys(v any, from, to string) any {
@@ -386,8 +394,18 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 		w, err = t.arrange(ctx, ex)
 	}
 	if err == nil {
-		r.ask(ctx, t, w.withIDs(c), res, from)
+		for _, c.peer = range r.chooseNodes(t, ex) {
+			if c.peer != nil {
+				res.SentTo = append(res.SentTo, cmp.Or(c.peer.name, c.peer.API))
+			}
+			if r.ask(ctx, t, w.withIDs(c), res, from); res.Failed() {
+				break
+			}
+		}
 		w.learnID(ex.Response, res.Got.Body)
+		if needsSpare(ex) && !res.Failed() {
+			err = w.checkSpare(ctx)
+		}
 	}
 	if change, isSkipped := errors.AsType[accessChange](err); isSkipped {
 		res.Skipped, res.ChangesAccess, err = change.Error(), true, nil
@@ -402,6 +420,9 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 
 // cannot returns the reason why an example cannot be replayed on a server, or "".
 func (r *Replay) cannot(t *Target, ex openapi.Example) string {
+	if needsSpare(ex) && t.Spare == "" {
+		return "it needs a cluster, and a node that --drain-and-remove names"
+	}
 	if ex.Skip != "" || !t.Elsewhere {
 		return ex.Skip
 	}
@@ -439,9 +460,10 @@ func (r *Replay) lag(operation string) time.Duration {
 }
 
 // ask sends the request and compares the response. A read is retried while the response differs, for up to the
-// operation's lag.
+// operation's lag, unless the API promises that another node agrees as soon as the setup has returned.
 func (r *Replay) ask(ctx context.Context, t *Target, c call, res *Result, from time.Time) {
 	deadline := time.Now().Add(r.lag(r.byID[res.ID].Operation))
+	isRepeatable := c.method == http.MethodGet && !c.noAuth && (c.peer == nil || !r.isIn(r.Rules.Immediate, res.ID))
 	for {
 		got, err := t.send(ctx, c)
 		if err != nil {
@@ -451,7 +473,7 @@ func (r *Replay) ask(ctx context.Context, t *Target, c call, res *Result, from t
 		got.From = from
 		res.Got = got
 		res.Diffs, res.Literal = r.Compare(res, got)
-		if len(res.Diffs) == 0 || c.method != http.MethodGet || c.noAuth || time.Now().After(deadline) {
+		if len(res.Diffs) == 0 || !isRepeatable || time.Now().After(deadline) {
 			break
 		}
 		time.Sleep(50 * time.Millisecond)
@@ -471,6 +493,7 @@ func (r *Replay) comparison(res *Result) *comparison {
 	c := &comparison{rules: r.Rules, doc: r.Document, id: res.ID, varies: r.byID[res.ID].Varies}
 	if res.target != nil {
 		c.elsewhere, c.slack = res.target.Elsewhere, res.target.Slack
+		c.members, c.node = res.target.members, res.target.Node
 	}
 	return c
 }
@@ -509,7 +532,7 @@ func (r *Replay) withoutPlugin(ctx context.Context, t *Target, ex openapi.Exampl
 		if !a.scoped(r.Document, ex.ID, t.Elsewhere) {
 			continue
 		}
-		_, there, err := t.pluginState(ctx, a.Plugin)
+		_, there, err := t.pluginState(ctx, t.Node, a.Plugin)
 		if err != nil || there {
 			return want, err
 		}

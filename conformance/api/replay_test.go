@@ -82,7 +82,7 @@ func TestEveryExampleIsReplayed(t *testing.T) {
 				answered[res.ID] = res.Skipped == "" && res.Got.Status != 0
 			}
 			for _, ex := range all {
-				if !answered[ex.ID] && ex.Skip == "" {
+				if !answered[ex.ID] && ex.Skip == "" && !needsSpare(ex) { // TestReplayOnACluster has those
 					t.Errorf("%s (documented: %t) is not replayed", ex.ID, ex.Documented)
 				}
 			}

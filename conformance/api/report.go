@@ -66,6 +66,9 @@ func (r Report) WriteText(w io.Writer) error {
 			continue
 		}
 		p.f("FAIL %s %s\n  section   %s\n  request   %s\n", res.Document, res.ID, res.Section, res.Request)
+		if len(res.SentTo) > 0 {
+			p.f("  node      %s\n", res.SentTo[len(res.SentTo)-1])
+		}
 		p.f("  expected  %s\n  got       %s\n", res.Expected.line(), res.Got.line())
 		for _, fault := range res.faults() {
 			p.f("  differs   %s\n", fault)

@@ -19,7 +19,7 @@ import (
 // ErrMQTTLogin is the error of [Target.Prepare] for a server on which the replay's MQTT clients cannot work.
 var ErrMQTTLogin = errors.New("the examples need an MQTT login that may use all topics")
 
-// checkLogin connects one client, and subscribes to some topics of the examples.
+// checkLogin connects one client, and subscribes to some topics of the examples, and finds its node.
 func (t *Target) checkLogin(ctx context.Context) error {
 	c, err := t.connect(ctx, mqttSpec{ID: "contract" + rand.Text()[:12], Version: 4, KeepAlive: 60, Clean: true})
 	if err == nil {
@@ -33,7 +33,7 @@ func (t *Target) checkLogin(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w, but a client of %s failed (%w)", ErrMQTTLogin, t.MQTT, err)
 	}
-	return nil
+	return t.findNodeOfClient(ctx, c.spec.ID)
 }
 
 // withLogin replaces the username of the example's clients with that of the target's login.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -27,7 +28,11 @@ type Target struct {
 	// User is an admin user. If App is empty, it is used to create an API key for v3 on the dashboard listener.
 	User, Password string
 	App, Secret    string
-	Node           string // name of the server's node; fetched if empty
+	Node           string // name of the node that sets the examples up; Prepare fetches it
+	// Peers are further nodes of the same cluster. They get the requests of the examples, so that the replay tests the replication.
+	Peers []Peer
+	// Spare names a server that the examples may drain and remove from the cluster. If it is empty, those examples are skipped.
+	Spare string
 
 	MQTT        string // host:port of MQTT over TCP or TLS
 	MQTTOverTLS bool
@@ -45,6 +50,9 @@ type Target struct {
 	Aggregates string
 	// Slack is the allowed difference between the server's local time and ours.
 	Slack time.Duration
+
+	members []clusterMember
+	turn    int // see chooseNodes
 
 	client     *http.Client
 	receiving  *httptest.Server // see receiver
@@ -68,6 +76,7 @@ const (
 
 // call is one HTTP request.
 type call struct {
+	peer   *Peer // nil for the node that sets the examples up
 	on     listener
 	method string
 	path   string // with the query, without a leading slash
@@ -100,6 +109,9 @@ func (t *Target) prepare(ctx context.Context) error {
 	if err := t.ensureApp(ctx); err != nil {
 		return err
 	}
+	if err := t.findMembers(ctx); err != nil {
+		return err
+	}
 	if t.Document == openapi.Lacewing {
 		if err := t.checkUnused(ctx); err != nil {
 			return err
@@ -114,28 +126,7 @@ func (t *Target) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	if t.Node != "" {
-		return nil
-	}
-	path := "api/v2/management/nodes"
-	if t.v3() {
-		path = "api/v3/brokers/"
-	}
-	data, err := t.data(ctx, call{method: http.MethodGet, path: path})
-	if err != nil {
-		return fmt.Errorf("get the node name: %w", err)
-	}
-	rows, _ := data.([]any)
-	for _, row := range rows {
-		m, _ := row.(map[string]any)
-		for _, key := range []string{"name", "node"} {
-			if name, ok := m[key].(string); ok {
-				t.Node = name
-				return nil
-			}
-		}
-	}
-	return fmt.Errorf("get the node name: no name in %s", show(data))
+	return nil
 }
 
 func (t *Target) v3() bool { return t.Document != openapi.V2 }
@@ -223,15 +214,14 @@ func (t *Target) Close(ctx context.Context) error {
 
 // send sends a request and reads the response.
 func (t *Target) send(ctx context.Context, c call) (Answer, error) {
-	base, user, password := t.API, t.App, t.Secret
+	node := cmp.Or(c.peer, &Peer{API: t.API, Dashboard: t.Dashboard})
+	base, user, password := node.API, t.App, t.Secret
 	if !t.v3() {
 		user, password = t.User, t.Password
 	}
 	if c.on == onDashboard {
 		user, password = t.User, t.Password
-		if t.Dashboard != "" {
-			base = t.Dashboard
-		}
+		base = cmp.Or(node.Dashboard, base)
 	}
 	var body io.Reader
 	if c.body != nil {

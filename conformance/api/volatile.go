@@ -21,9 +21,15 @@ type Rules struct {
 	Fields    []Field    `yaml:"fields"`
 	Lists     []List     `yaml:"lists"`
 	Members   []Members  `yaml:"members"`
-	Shifted   []Shift    `yaml:"shifted"`
+	Shifted   []Place    `yaml:"shifted"` // Unix times to which the replay's offset is added, in both request and response
 	Overruled []Overrule `yaml:"overruled"`
 	Absent    []Absent   `yaml:"absent"`
+
+	// These rules apply only to a cluster.
+	Nodes     []Nodes `yaml:"nodes"`
+	AnyServer []Place `yaml:"any_server"` // names of nodes that the cluster chooses
+	Local     []Scope `yaml:"local"`      // examples whose request goes to the node that has set them up
+	Immediate []Scope `yaml:"immediate"`  // reads that another node must answer correctly at the first attempt
 }
 
 // Scope selects the examples that a rule applies to. An example is named by its ID, or by document and ID
@@ -66,11 +72,34 @@ type Members struct {
 	May   map[string]Form `yaml:"may"`
 }
 
-// Shift selects times (in Unix seconds) to which the replay's offset is added, in both request and response.
-type Shift struct {
+// Place selects values of some examples.
+type Place struct {
 	Scope `yaml:",inline"`
 	At    Pointer `yaml:"at"`
 }
+
+// Nodes selects a list that has a row for each node, or an object that has a key for each.
+type Nodes struct {
+	Scope `yaml:",inline"`
+	At    Pointer `yaml:"at"`
+	Of    NodeSet `yaml:"of"`
+	// Several allows more than one row for a node.
+	Several bool `yaml:"several"`
+	// Differ names the fields in which the nodes differ, so that only their type is compared.
+	Differ []string `yaml:"differ"`
+	// SetUp names the fields that show what was set up on the first node. In the other rows, only their type is compared.
+	SetUp []string `yaml:"set_up"`
+}
+
+// NodeSet says which members of a cluster have a row.
+type NodeSet string
+
+// The sets of nodes.
+const (
+	All     NodeSet = "all"
+	Servers NodeSet = "servers" // all but a tiebreaker
+	Others  NodeSet = "others"  // all but the node of the enclosing row
+)
 
 // Overrule replaces the response of an example that contradicts the contract. The request is still sent.
 type Overrule struct {
@@ -213,6 +242,18 @@ func parseRules(text []byte) (*Rules, error) {
 	}
 	for _, a := range r.Absent {
 		scope("absent", Pointer(a.Plugin), a.Scope)
+	}
+	for _, n := range r.Nodes {
+		scope("nodes", n.At, n.Scope)
+		if !slices.Contains([]NodeSet{All, Servers, Others}, n.Of) {
+			faults = append(faults, fmt.Errorf("volatile.yaml: nodes %s: no set of nodes %q", n.At, n.Of))
+		}
+	}
+	for _, p := range r.AnyServer {
+		scope("any_server", p.At, p.Scope)
+	}
+	for _, s := range slices.Concat(r.Local, r.Immediate) {
+		scope("local or immediate", "", s)
 	}
 	return &r, errors.Join(faults...)
 }

@@ -168,3 +168,49 @@ overruled:
 # Examples about plugins that a server may not have: without the plugin, it must return this error.
 absent:
   - {plugin: emq_auth_http, in: [v2x.plugin_configs, v2x.plugin_configs_update], status: 200, answer: {code: 102, message: unknown}, elsewhere: true, reason: an external server may lack HTTP authentication}
+
+# The parts of an answer that have a row for each node of a cluster. Exactly the members that "of" names must have one, and each is
+# compared with the example's row (Nodes in volatile.go).
+nodes:
+  - at: /result
+    in: [v2.management_nodes, v2.monitoring_nodes, v2.monitoring_listeners, v2.monitoring_metrics, v2.monitoring_stats, v2x.monitoring_stats_array, v2x.configs]
+    of: all
+    reason: &each each node reports its own state
+  - at: ''
+    in: [v3/v3.list_brokers, v3/v3.list_nodes*, v3/v3.list_listeners, v3/v3.list_all_metrics, v3/v3.list_stats, v3/v3.get_all_configs, v3/v3.list_all_alarms,
+      v5.list_nodes, v5.get_stats]
+    of: all
+    reason: *each
+  - at: /data
+    in: [v3-code/v3.list_brokers, v3-code/v3.list_nodes*, v3-code/v3.list_listeners, v3-code/v3.list_all_metrics, v3-code/v3.list_stats,
+      v3-code/v3.get_all_configs, v3-code/v3.list_all_alarms, v4.list_nodes, v4.list_brokers]
+    of: all
+    reason: *each
+  - {at: '', in: [v3/v3.list_all_plugins], of: all, reason: *each}
+  - {at: /data, in: [v3-code/v3.list_all_plugins], of: all, reason: *each}
+  - {at: /node_metrics, in: [v5.get_rule_metrics], of: all, reason: *each}
+
+  - {at: /items, in: [lacewing.list_nodes], of: all, differ: [leader, self], reason: 'one node leads, and one has answered'}
+  - {at: /items/*/links, in: [lacewing.list_nodes], of: others, reason: a node has a link to each other node}
+  - {at: '**/nodes', in: ['lacewing.*_sink', lacewing.list_sinks, lacewing.*_access_rules, lacewing.set_plugin_loaded], of: all, reason: *each}
+  - {at: /items, in: [lacewing.list_connectors, lacewing.test_reachability, lacewing.test_plugin], of: all, reason: *each}
+  - {at: /items, in: [lacewing.list_plugin_states, lacewing.list_overrides], of: all, several: true, reason: *each}
+  - {at: /items, in: [lacewing.list_listeners], of: servers, several: true, reason: &closed a tiebreaker opens no listener for clients}
+  - {at: /endpoints, in: [lacewing.get_setup], of: servers, several: true, reason: *closed}
+  - {at: /items, in: [lacewing.get_usage], of: all, set_up: [holders], reason: the session is on one node}
+  - {at: /series, in: [lacewing.get_history], of: all, reason: *each}
+
+any_server:
+  - {at: '**/node', in: ['lacewing.*_stream', lacewing.list_streams], reason: the cluster chooses the home of a stream}
+
+# With the addresses of several nodes, a request goes to other nodes than its setup, except for these examples.
+local:
+  - {in: [v5.get_status, lacewing.log_in, lacewing.get_login, lacewing.import_device_users, lacewing.try_rule], reason: the answer names the node that has got the request}
+
+# Other reads are repeated for a moment while they differ.
+immediate:
+  - in: [v2.users, v2x.user, v3.list_users, v3.list_apps, v3.lookup_app, v3.list_banned, v4.list_users, v4.get_user, v4.list_access_rules,
+      v5.list_bans, v5.list_users, v5.get_user, v5.list_user_rules, v5.get_user_rules, lacewing.list_bans, lacewing.list_device_users,
+      lacewing.get_access_rule*, lacewing.list_access_rule_versions, lacewing.*_user_access, lacewing.get_common_access,
+      lacewing.list_admins, lacewing.list_api_keys]
+    reason: a change of bans, device users, access rules or accounts applies on every reachable node when it returns

@@ -69,7 +69,7 @@ func TestReadme(t *testing.T) {
 	runSteps(t, append(steps, parseSteps(t, cluster)...), t.TempDir(), env)
 }
 
-// TestTestingGuide runs the guide's script, and then the contract tests, which must leave no setting behind.
+// TestTestingGuide runs the guide's scripts, which include the contract tests on three nodes. Those on one node must leave no setting behind.
 func TestTestingGuide(t *testing.T) {
 	const file = "docs/guides/testing.md"
 	contract := testkit.Build(t, testkit.Target{Name: "contract", Package: "./tools/contract"})
@@ -78,9 +78,14 @@ func TestTestingGuide(t *testing.T) {
 		t.Fatal("the guide does not run the contract tests")
 	}
 	const export = `lacewing ctl --url "$API_URL" --user "$API_AUTH" export 2>/dev/null`
-	steps, dir := parseSteps(t, readText(t, file), "go", "yaml", "bash"), t.TempDir() // tools/sdk runs the CI job
+	single, cluster, _ := strings.Cut(readText(t, file), "\n## Contract tests on a cluster\n")
+	steps, dir := parseSteps(t, single, "go", "yaml"), t.TempDir()
 	steps = append(steps, step{command: export + " >before.yaml\n"}, step{command: contract + " --change-access" + flags[1]}, step{command: export + " | diff before.yaml -\n", shown: true})
-	runSteps(t, steps, dir, []string{"PATH=" + linkPrograms(t, "curl", "jq", "diff"), "TMPDIR=" + dir})
+	env := []string{"PATH=" + linkPrograms(t, "curl", "jq", "diff", "cat", "tail") + ":" + filepath.Dir(contract), "TMPDIR=" + dir}
+	runSteps(t, steps, dir, env)
+
+	// These commands get a shell of their own, because the first node logs to the output. tools/sdk runs the CI job.
+	runSteps(t, parseSteps(t, cluster, "yaml", "bash"), dir, env)
 }
 
 // step is a shell command from a page of the manual.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the broker's APIs and the back end against a secured broker, which exists only while this script runs.
+# Tests the broker's APIs and the back end against a secured cluster, which exists only while this script runs.
 set -euo pipefail
 TMPDIR=$(mktemp -d)
 export TMPDIR
@@ -14,8 +14,9 @@ start() {
 	read -r -t 60 -u "$output" line
 }
 
-start lacewing ctl dev cluster --nodes 1 --free-ports --json --apply setup.yaml
-read -r api console mqtt data < <(jq -r '.nodes[0] | "\(.api_url) \(.console_url) \(.mqtt) \(.data_dir)"' <<<"$line")
+start lacewing ctl dev cluster --nodes 3 --free-ports --json --apply setup.yaml
+read -r api mqtt data < <(jq -r '.nodes[0] | "\(.api_url) \(.mqtt) \(.data_dir)"' <<<"$line")
+read -r apis consoles < <(jq -r '.nodes | "\(map(.api_url) | join(",")) \(map(.console_url) | join(","))"' <<<"$line")
 ctl() { lacewing ctl --data-dir "$data" "$@"; }
 password=$(openssl rand -hex 16)
 ctl admins passwd admin <<<"$password"
@@ -23,7 +24,7 @@ ctl admins passwd admin <<<"$password"
 ctl users add contract <<<"$password"
 ctl users superuser contract on
 for version in v2 v3 v4 v5; do
-	contract --version $version --base "$api" --dashboard "$console" --password "$password" \
+	contract --version $version --base "$apis" --dashboard "$consoles" --password "$password" \
 		--mqtt "$mqtt" --mqtt-user contract --mqtt-password "$password"
 done
 ctl users delete contract

@@ -52,12 +52,14 @@ type options struct {
 	mqttUser, mqttPassword string
 	cacert, cert, key      string
 	changeAccess           bool
+	spare                  string
 	version, dialect       string
 	aggregates, only       string
 	json                   bool
 	junit                  string
 	slack                  time.Duration
 
+	peers       []api.Peer // from the further URLs of base and dashboard
 	mqttOverTLS bool
 	tls         *tls.Config
 }
@@ -66,19 +68,20 @@ func parse(args []string, help io.Writer) (options, error) {
 	var o options
 	f := flag.NewFlagSet("contract", flag.ContinueOnError)
 	f.SetOutput(help)
-	f.StringVar(&o.base, "base", "", "URL of the API listener, such as http://127.0.0.1:8080")
-	f.StringVar(&o.dashboard, "dashboard", "", "URL of the dashboard listener; without it, the v3 operations that only it serves are skipped")
-	f.StringVar(&o.mqtt, "mqtt", "", "MQTT listener as HOST:PORT, or mqtts://HOST:PORT for TLS (default: the host of -base, port 1883)")
+	f.StringVar(&o.base, "base", "", "URL of the API listener, such as http://127.0.0.1:8080; for a cluster, one for each node, separated by commas")
+	f.StringVar(&o.dashboard, "dashboard", "", "URL of the dashboard listener, or one for each node of -base; without it, the v3 operations that only it serves are skipped")
+	f.StringVar(&o.mqtt, "mqtt", "", "MQTT listener of the first node as HOST:PORT, or mqtts://HOST:PORT for TLS (default: the host of -base, port 1883)")
 	f.StringVar(&o.mqttUser, "mqtt-user", "", "username of an MQTT login that may use all topics")
 	f.StringVar(&o.mqttPassword, "mqtt-password", "", "password of that login")
 	f.StringVar(&o.cacert, "cacert", "", "PEM file of the certificate authorities for MQTT over TLS and HTTPS (default: those of the system)")
 	f.StringVar(&o.cert, "cert", "", "PEM file of a client certificate")
 	f.StringVar(&o.key, "key", "", "PEM file of the client certificate's key")
 	f.BoolVar(&o.changeAccess, "change-access", false, "also replay the examples that allow anonymous clients or switch authentication plugins for a moment")
+	f.StringVar(&o.spare, "drain-and-remove", "", "also replay the examples that drain the node with this name, and remove it from the cluster for good")
 	f.StringVar(&o.user, "user", "admin", "admin user")
 	f.StringVar(&o.password, "password", "public", "password of the admin user")
 	f.StringVar(&o.app, "app", "", "ID:SECRET of an API key for v3 (default: create a temporary key on the dashboard listener)")
-	f.StringVar(&o.version, "version", "", "API version to replay, v2, v3, v4, v5, or lacewing, which needs an empty node (default: v2 and v3)")
+	f.StringVar(&o.version, "version", "", "API version to replay, v2, v3, v4, v5, or lacewing, which needs an empty node or cluster (default: v2 and v3)")
 	f.StringVar(&o.dialect, "dialect", "", "v3 dialect, items or code (default: detect)")
 	f.StringVar(&o.aggregates, "aggregates", "object", "format of the v2 cluster-wide responses, object or array; examples of the other format are skipped")
 	f.StringVar(&o.only, "only", "*", "IDs of the examples to replay; * matches any text")
@@ -105,10 +108,17 @@ func parse(args []string, help io.Writer) (options, error) {
 		return o, errors.New("-mqtt-password needs -mqtt-user")
 	case (o.cert == "") != (o.key == ""):
 		return o, errors.New("-cert and -key need each other")
+	case o.spare != "" && o.version != "lacewing":
+		return o, errors.New("-drain-and-remove needs -version lacewing")
+	case strings.Contains(o.mqtt, ","):
+		return o, errors.New("-mqtt takes one address; give that of the first node of -base")
+	}
+	if err := o.splitNodes(); err != nil {
+		return o, err
 	}
 	u, err := url.Parse(o.base)
-	if err != nil || u.Host == "" {
-		return o, fmt.Errorf("-base %q is not a valid URL", o.base)
+	if err != nil {
+		return o, err
 	}
 	if o.mqtt == "" {
 		o.mqtt = net.JoinHostPort(u.Hostname(), "1883")
@@ -119,6 +129,36 @@ func parse(args []string, help io.Writer) (options, error) {
 	}
 	o.tls, err = o.loadTLS()
 	return o, err
+}
+
+// splitNodes leaves the first node's URLs in base and dashboard, and moves the others to peers.
+func (o *options) splitNodes() error {
+	bases, dashboards := strings.Split(o.base, ","), strings.Split(o.dashboard, ",")
+	if err := checkURLs("-base", bases); err != nil {
+		return err
+	}
+	if o.dashboard == "" {
+		dashboards = make([]string, len(bases))
+	} else if err := checkURLs("-dashboard", dashboards); err != nil {
+		return err
+	}
+	if len(dashboards) != len(bases) {
+		return errors.New("-base and -dashboard need the same nodes in the same order")
+	}
+	o.base, o.dashboard = bases[0], dashboards[0]
+	for i := 1; i < len(bases); i++ {
+		o.peers = append(o.peers, api.Peer{API: bases[i], Dashboard: dashboards[i]})
+	}
+	return nil
+}
+
+func checkURLs(flag string, urls []string) error {
+	for _, text := range urls {
+		if u, err := url.Parse(text); err != nil || u.Host == "" {
+			return fmt.Errorf("%s %q is not a valid URL", flag, text)
+		}
+	}
+	return nil
 }
 
 func (o options) loadTLS() (*tls.Config, error) {
@@ -178,7 +218,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) (int, error) {
 // replay replays the examples of one version.
 func (o options) replay(ctx context.Context, version string) (results []*api.Result, err error) {
 	t := &api.Target{
-		API: o.base, Dashboard: o.dashboard, User: o.user, Password: o.password,
+		API: o.base, Dashboard: o.dashboard, Peers: o.peers, Spare: o.spare, User: o.user, Password: o.password,
 		MQTT: o.mqtt, MQTTOverTLS: o.mqttOverTLS, MQTTUser: o.mqttUser, MQTTPassword: o.mqttPassword, TLS: o.tls,
 		Elsewhere: true, ChangeAccess: o.changeAccess, Aggregates: o.aggregates, Slack: o.slack,
 	}

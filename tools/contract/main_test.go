@@ -178,6 +178,10 @@ func TestFlags(t *testing.T) {
 		{"MQTT address", "--base http://a --mqtt ws://a:1", "-mqtt is neither"},
 		{"certificate", "--base http://a --cert x", "need each other"},
 		{"CA file", "--base http://a --cacert main.go", "has no certificate"},
+		{"second node that is no URL", "--base http://a,b", `-base "b" is not a valid URL`},
+		{"too few dashboards", "--base http://a,http://b --dashboard http://a", "the same nodes"},
+		{"several MQTT addresses", "--base http://a,http://b --mqtt a:1,b:1", "-mqtt takes one address"},
+		{"drain in another API", "--base http://a --drain-and-remove n3@a", "needs -version lacewing"},
 		{"rest", "--base http://a b", `unknown argument "b"`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -72,11 +72,12 @@ func (s *Rules) SinkDefinitions(ctx context.Context) ([]rules.SinkInfo, error) {
 	return e.Sinks(), nil
 }
 
-// IsAlive reports whether a sink works on every node that has it.
+// IsAlive reports whether a sink works on every node that runs it.
 func IsAlive(s api.Sink) bool {
-	return !slices.ContainsFunc(s.Nodes, func(c api.Connector) bool { return !isAlive(c) })
+	return !slices.ContainsFunc(s.Nodes, func(c api.Connector) bool { return isFailing(c) })
 }
 
-func isAlive(c api.Connector) bool {
-	return c.State == api.ConnectorRunning || c.State == api.ConnectorConnecting
+// isFailing reports whether a node should run a connector, and does not. A tiebreaker is on standby, and leaves that to the servers.
+func isFailing(c api.Connector) bool {
+	return c.State != api.ConnectorRunning && c.State != api.ConnectorConnecting && c.State != api.ConnectorStandby
 }

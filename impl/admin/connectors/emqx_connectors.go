@@ -205,7 +205,7 @@ func (s Integrations) Actions(ctx context.Context, id string) ([]Document, error
 			shown := masked(sink.EMQXAction)
 			shown["status"], shown["rules"] = statusText(IsAlive(states.Items[i])), states.Items[i].Rules
 			for _, atNode := range states.Items[i].Nodes {
-				if !isAlive(atNode) {
+				if isFailing(atNode) {
 					shown["status_reason"] = *cmp.Or(atNode.Error, new(string(atNode.State)))
 				}
 			}

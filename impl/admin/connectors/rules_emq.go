@@ -247,7 +247,8 @@ func (s *Rules) Resource(ctx context.Context, id string) (v3.ResourceRow, error)
 	}
 	status := []v3.ResourceStatus{}
 	for _, c := range sink.Nodes {
-		status = append(status, v3.ResourceStatus{Node: &c.Node, IsAlive: isAlive(c)})
+		isAlive := !isFailing(c) && (c.State != api.ConnectorStandby || IsAlive(sink))
+		status = append(status, v3.ResourceStatus{Node: &c.Node, IsAlive: isAlive})
 	}
 	row.Status = &status
 	return row, nil

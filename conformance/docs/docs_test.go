@@ -191,7 +191,7 @@ func splitCommand(line string) (out []string, rest string) {
 // commands returns the arguments of each lacewing command in the page.
 func (p page) commands() (out [][]string) {
 	for _, line := range slices.Concat(p.lines, p.spans) {
-		line = strings.TrimPrefix(line, "$ ")
+		line = strings.ReplaceAll(strings.TrimPrefix(line, "$ "), " 2>", " >") // the 2 is no argument
 		if strings.HasPrefix(line, "ctl ") {
 			line = "lacewing " + line
 		}

@@ -85,7 +85,8 @@ func newBench(t testing.TB, keys ...string) *bench {
 		Reconfigure: func(context.Context) error { return nil },
 	}), nil, b.store, logger)
 	all := &services.Set{
-		Cluster: c, Accounts: accounts.New(c), Audit: auditlog.New(c, ""), Access: access.New(c, noClients{}), Nodes: nodes.New(c, nil, nil), Settings: settings.New(c, plainHost{}),
+		Cluster: c, Accounts: accounts.New(c), Audit: auditlog.New(c, ""), Access: access.New(c, noClients{}), Bans: access.NewBans(c),
+		Nodes: nodes.New(c, nil, nil), Settings: settings.New(c, plainHost{}),
 	}
 	all.Monitor = diagnosis.New(diagnosis.Options{
 		Node: "emqx@127.0.0.1", Engine: b.engine, Config: b.cfg.Load, Logger: logger, DefaultPassword: all.Accounts.DefaultPassword,
@@ -96,7 +97,7 @@ func newBench(t testing.TB, keys ...string) *bench {
 	all.Events = events.New(events.Options{Node: "emqx@127.0.0.1", Engine: b.engine, Config: b.cfg.Load}, c)
 	all.Explainer = explain.New(explain.Options{Node: "emqx@127.0.0.1", Engine: b.engine, Config: b.cfg.Load, Events: all.Events, Row: all.Monitor.Row}, c)
 	all.Publisher = clients.NewPublisher(c)
-	all.Clients = clients.New(c, all.Monitor, all.Access)
+	all.Clients = clients.New(c, all.Monitor, all.Bans)
 	b.server, err = New(Options{Admin: all, Config: b.cfg.Load, Logger: logger, Ready: func() error { return b.ready }, Changes: func() error { return b.changes },
 		Sync: func(context.Context) bool { return !b.behind }})
 	if err != nil {

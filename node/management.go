@@ -84,6 +84,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Accounts:   accounts.New(c),
 		Audit:      auditlog.New(c, n.data.file("audit.pending")),
 		Access:     access.New(c, enforcer{n}),
+		Bans:       access.NewBans(c),
 		Nodes:      nodes.New(c, (*members)(n), controlled{n}),
 		Settings:   settings.New(c, controlled{n}),
 		Connectors: connectors.New(c, deadletter.NewStore(n.engine, n.plugins.FormatDeadLetter, n.logging.Always.With("node", n.name))),
@@ -120,7 +121,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Risks: n.findRisks, Rules: n.acl.chain, RackRisk: n.replicator.DescribeRackRisk, AccessDifferences: access.ReportDifferences,
 		TrustedNetworks: func() []netip.Prefix { return n.acl.inEffect().TrustedNetworks() },
 	}, c)
-	s.Clients = clients.New(c, s.Monitor, s.Access)
+	s.Clients = clients.New(c, s.Monitor, s.Bans)
 	s.Publisher = clients.NewPublisher(c)
 	s.Delayed = clients.NewDelayed(s.Clients)
 	return s

@@ -68,7 +68,7 @@ func (h *handlers) CreateBan(ctx context.Context, r api.CreateBanRequestObject) 
 	if in.Until != nil {
 		ban.Until = max(in.Until.Unix(), 1) // 0 would mean never
 	}
-	keptLonger, err := access.AddBan(ctx, h.admin.Access, ban)
+	keptLonger, err := h.admin.Bans.AddBan(ctx, ban)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (h *handlers) CreateBan(ctx context.Context, r api.CreateBanRequestObject) 
 // ListBans implements list_bans.
 func (h *handlers) ListBans(_ context.Context, r api.ListBansRequestObject) (api.ListBansResponseObject, error) {
 	filter := access.BanFilter{As: conv.Deref(r.Params.Type), Who: conv.Deref(r.Params.Value), Search: conv.Deref(r.Params.Q)}
-	bans, total, next, err := h.admin.Access.BansAfter(filter, conv.Deref(r.Params.Cursor), admin.RowLimit(r.Params.Limit, 50))
+	bans, total, next, err := h.admin.Bans.BansAfter(filter, conv.Deref(r.Params.Cursor), admin.RowLimit(r.Params.Limit, 50))
 	return api.ListBans200JSONResponse{Total: total, Next: next, Items: conv.Map(bans, func(b access.Ban) api.ActiveBan {
 		return api.ActiveBan{
 			Type: b.As, Value: b.Who, Reason: b.Reason, Description: b.Desc, By: b.By, Disconnect: b.Disconnect,
@@ -90,7 +90,7 @@ func (h *handlers) ListBans(_ context.Context, r api.ListBansRequestObject) (api
 
 // DeleteBan implements delete_ban.
 func (h *handlers) DeleteBan(ctx context.Context, r api.DeleteBanRequestObject) (api.DeleteBanResponseObject, error) {
-	return api.DeleteBan204Response{}, h.admin.Access.LiftBan(ctx, r.Params.Type, r.Params.Value)
+	return api.DeleteBan204Response{}, h.admin.Bans.LiftBan(ctx, r.Params.Type, r.Params.Value)
 }
 
 func credentialKind(kind *api.DeviceUserKind) access.CredentialKind {

@@ -25,8 +25,9 @@ type Set struct {
 	Cluster      *admin.Cluster
 	Accounts     *accounts.Service // admin users, API keys and logins
 	Audit        *auditlog.Log
-	Access       *access.Service // access rules, bans and device users
-	Lists        access.Lists    // the access rules of users
+	Access       *access.Service // access rules and device users
+	Bans         *access.Bans
+	Lists        access.Lists // the access rules of users
 	Groups       access.Groups
 	UserImports  access.UserImports
 	Clients      *clients.Service // connections, sessions, subscriptions and messages

@@ -74,13 +74,13 @@ func (h *Handlers) UpdateNodeConfig(ctx context.Context, r gen.UpdateNodeConfigR
 // ListBanned handles GET banned/.
 func (h *Handlers) ListBanned(ctx context.Context, r gen.ListBannedRequestObject) (gen.ListBannedResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
-	p, err := h.admin.Access.Bans(ctx, w)
+	p, err := h.admin.Bans.Bans(ctx, w)
 	return gen.ListBanned200JSONResponse{Items: conv.Map(p.Rows, banned), Meta: meta(w, p)}, err
 }
 
 // CreateBanned handles POST banned/ and echoes the request.
 func (h *Handlers) CreateBanned(ctx context.Context, r gen.CreateBannedRequestObject) (gen.CreateBannedResponseObject, error) {
-	err := h.admin.Access.Ban(ctx, access.Ban{
+	err := h.admin.Bans.Ban(ctx, access.Ban{
 		As: string(r.Body.As), Who: r.Body.Who, Reason: conv.Or(r.Body.Reason, ""), By: conv.Or(r.Body.By, ""),
 		Desc: conv.Or(r.Body.Desc, ""), Until: orNull(r.Body.Until),
 	})
@@ -100,7 +100,7 @@ func (h *Handlers) DeleteBanned(ctx context.Context, r gen.DeleteBannedRequestOb
 	if as == nil {
 		return nil, admin.Missing("as")
 	}
-	return gen.DeleteBanned200JSONResponse(ok), h.admin.Access.Unban(ctx, string(*as), r.Who)
+	return gen.DeleteBanned200JSONResponse(ok), h.admin.Bans.Unban(ctx, string(*as), r.Who)
 }
 
 // plugins returns the plugins that v3 lists, with the prefix emqx_.

@@ -73,14 +73,14 @@ func (h *Handlers) ListBans(ctx context.Context, r gen.ListBansRequestObject) (g
 			continue
 		}
 		filters++
-		if b, active := h.admin.Access.ActiveBan(banKinds[as], who); active {
+		if b, active := h.admin.Bans.ActiveBan(banKinds[as], who); active {
 			found = append(found, b)
 		}
 	}
 	p, err := emqx.PageOf(h.admin.Cluster, w, found)
 	switch filters {
 	case 0:
-		p, err = h.admin.Access.Bans(ctx, w)
+		p, err = h.admin.Bans.Bans(ctx, w)
 	case 2, 3:
 		err = invalid("give only one of clientid, username and peerhost")
 	}
@@ -99,16 +99,16 @@ func (h *Handlers) CreateBan(ctx context.Context, r gen.CreateBanRequestObject) 
 		As: banKinds[in.As], Who: in.Who, By: cmp.Or(in.By, "mgmt_api"), Reason: in.Reason, Until: until, Disconnect: in.As == "clientid",
 		At: cmp.Or(at, h.admin.Cluster.Now().Unix()), DropsWill: true,
 	}
-	if _, active := h.admin.Access.ActiveBan(b.As, b.Who); active {
+	if _, active := h.admin.Bans.ActiveBan(b.As, b.Who); active {
 		return gen.CreateBan400JSONResponse{Code: alreadyExists, Message: fmt.Sprintf("%s %.100q is already banned", in.As, in.Who)}, nil
 	}
-	return gen.CreateBan200JSONResponse(banToAPI(b)), h.admin.Access.BanNow(ctx, b)
+	return gen.CreateBan200JSONResponse(banToAPI(b)), h.admin.Bans.BanNow(ctx, b)
 }
 
 // DeleteBan handles DELETE /banned/{as}/{who}.
 func (h *Handlers) DeleteBan(ctx context.Context, r gen.DeleteBanRequestObject) (gen.DeleteBanResponseObject, error) {
-	if _, active := h.admin.Access.ActiveBan(banKinds[r.As], r.Who); !active {
+	if _, active := h.admin.Bans.ActiveBan(banKinds[r.As], r.Who); !active {
 		return nil, admin.NotFound("%s %.100q is not banned", r.As, r.Who)
 	}
-	return gen.DeleteBan204Response{}, h.admin.Access.Unban(ctx, banKinds[r.As], r.Who)
+	return gen.DeleteBan204Response{}, h.admin.Bans.Unban(ctx, banKinds[r.As], r.Who)
 }

@@ -8,15 +8,13 @@ import (
 	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // Service manages the access of MQTT clients. It is safe for concurrent use.
 type Service struct {
-	cluster     *admin.Cluster
-	enforcer    Enforcer
-	imports     importState
-	expiredBans loglimit.Limiter // warnings about bans that have already expired
+	cluster  *admin.Cluster
+	enforcer Enforcer
+	imports  importState
 }
 
 // New returns a Service, and registers its queries.

@@ -73,7 +73,7 @@ func TestRulesReachEveryNode(t *testing.T) {
 }
 
 func TestExpiredBan(t *testing.T) {
-	s := New(admintest.New(t, "a@x").Cluster, nil)
+	s := NewBans(admintest.New(t, "a@x").Cluster)
 	ban := Ban{As: "client_id", Who: "pump", Until: 1}
 	if err := s.BanNow(t.Context(), ban); admin.KindOf(err) != admin.BadParam {
 		t.Errorf("BanNow: got %v, want BadParam", err)

@@ -12,8 +12,18 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
+
+// Bans manages the bans of clients, users and addresses. It is safe for concurrent use.
+type Bans struct {
+	cluster *admin.Cluster
+	expired loglimit.Limiter // warnings about bans that have already expired
+}
+
+// NewBans returns the bans of a cluster.
+func NewBans(c *admin.Cluster) *Bans { return &Bans{cluster: c} }
 
 // Ban prevents clients from connecting. As is client_id, username or ip_address. Until is in Unix seconds, or 0 for a
 // permanent ban. Disconnect applies the ban to connected clients too.
@@ -33,7 +43,7 @@ func banOf(b raftstore.Ban) Ban {
 const BanClientID, BanUsername, BanIPAddress = raftstore.BanClientID, raftstore.BanUsername, raftstore.BanIPAddress
 
 // Bans lists the active bans, sorted by As and Who.
-func (s *Service) Bans(_ context.Context, w admin.Window) (admin.Page[Ban], error) {
+func (s *Bans) Bans(_ context.Context, w admin.Window) (admin.Page[Ban], error) {
 	return admin.PageOf(s.cluster, w, func(offset, limit int) ([]Ban, int, error) {
 		rows, total := s.cluster.Store.View().Bans(s.cluster.Now(), offset, limit)
 		return conv.Map(rows, banOf), total, nil
@@ -48,7 +58,7 @@ type BanFilter struct {
 
 // BansAfter returns the page of matching active bans that follows cursor, the number of all that match, and the next cursor or "".
 // Error: BadPage.
-func (s *Service) BansAfter(f BanFilter, cursor string, limit int) (page []Ban, total int, next string, err error) {
+func (s *Bans) BansAfter(f BanFilter, cursor string, limit int) (page []Ban, total int, next string, err error) {
 	after, err := base64.RawURLEncoding.DecodeString(cursor)
 	if err != nil {
 		return nil, 0, "", admin.Fail(admin.BadPage, "invalid cursor")
@@ -102,18 +112,18 @@ func (f BanFilter) each(view raftstore.View, now time.Time, visit func(raftstore
 }
 
 // ActiveBan returns a ban, and reports whether it exists and has not expired.
-func (s *Service) ActiveBan(as, who string) (Ban, bool) {
+func (s *Bans) ActiveBan(as, who string) (Ban, bool) {
 	b, exists := s.cluster.Store.View().Ban(as, who)
 	return banOf(b), exists && !b.Ended(s.cluster.Now())
 }
 
 // Ban adds a ban, or replaces the ban with the same As and Who. A ban that has already expired is accepted, as EMQ X
 // accepts it, but it is logged and recorded in ctx for the response. Errors: BadParam, Conflict.
-func (s *Service) Ban(ctx context.Context, b Ban) error {
+func (s *Bans) Ban(ctx context.Context, b Ban) error {
 	return admin.FeatureError(s.putBan(ctx, b))
 }
 
-func (s *Service) putBan(ctx context.Context, b Ban) error {
+func (s *Bans) putBan(ctx context.Context, b Ban) error {
 	s.auditBan(ctx, b.As, b.Who, &b)
 	b.At = cmp.Or(b.At, s.cluster.Now().Unix())
 	row := raftstore.Ban{
@@ -128,7 +138,7 @@ func (s *Service) putBan(ctx context.Context, b Ban) error {
 	}
 	if b.Until > 0 && b.Until <= s.cluster.Now().Unix() {
 		admin.NoteEnded(ctx)
-		if suppressed, ok := s.expiredBans.Allow(time.Minute); ok {
+		if suppressed, ok := s.expired.Allow(time.Minute); ok {
 			s.cluster.Log.Warn("ban has already expired", "as", b.As, "who", b.Who, "until", time.Unix(b.Until, 0), "suppressed", suppressed)
 		}
 	}
@@ -136,7 +146,7 @@ func (s *Service) putBan(ctx context.Context, b Ban) error {
 }
 
 // BanNow is like Ban, but rejects a ban that has expired. Errors: BadParam, Conflict.
-func (s *Service) BanNow(ctx context.Context, b Ban) error {
+func (s *Bans) BanNow(ctx context.Context, b Ban) error {
 	if b.Until != 0 && b.Until <= s.cluster.Now().Unix() {
 		return errBanInThePast()
 	}
@@ -147,8 +157,8 @@ func errBanInThePast() error {
 	return admin.Fail(admin.BadParam, "the expiry time is in the past, so the ban would have no effect")
 }
 
-// AddBan is like [Service.BanNow], but keeps a ban that lasts longer than b, and reports that. Clients are still disconnected if b asks for it.
-func AddBan(ctx context.Context, s *Service, b Ban) (keptLonger bool, err error) {
+// AddBan is like [Bans.BanNow], but keeps a ban that lasts longer than b, and reports that. Clients are still disconnected if b asks for it.
+func (s *Bans) AddBan(ctx context.Context, b Ban) (keptLonger bool, err error) {
 	if b.Until == 0 { // no ban is longer, so the round trips for reading the present one are saved
 		return false, s.Ban(ctx, b)
 	}
@@ -171,7 +181,7 @@ func AddBan(ctx context.Context, s *Service, b Ban) (keptLonger bool, err error)
 }
 
 // Unban lifts a ban. Lifting one that does not exist succeeds.
-func (s *Service) Unban(ctx context.Context, as, who string) error {
+func (s *Bans) Unban(ctx context.Context, as, who string) error {
 	err := s.LiftBan(ctx, as, who)
 	if _, missing := errors.AsType[*admin.MissingError](err); missing {
 		return nil
@@ -180,7 +190,7 @@ func (s *Service) Unban(ctx context.Context, as, who string) error {
 }
 
 // LiftBan is like Unban for a ban that must exist. Error: *[admin.MissingError].
-func (s *Service) LiftBan(ctx context.Context, as, who string) error {
+func (s *Bans) LiftBan(ctx context.Context, as, who string) error {
 	s.auditBan(ctx, as, who, nil)
 	err := s.cluster.Store.DeleteBan(ctx, as, who)
 	if errors.Is(err, raftstore.ErrNotFound) {
@@ -189,7 +199,7 @@ func (s *Service) LiftBan(ctx context.Context, as, who string) error {
 	return admin.StoreError(err)
 }
 
-func (s *Service) auditBan(ctx context.Context, as, who string, after *Ban) {
+func (s *Bans) auditBan(ctx context.Context, as, who string, after *Ban) {
 	describe := func(b *Ban) any {
 		if b == nil {
 			return nil

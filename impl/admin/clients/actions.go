@@ -149,10 +149,10 @@ func (s *Service) ban(ctx context.Context, clients []string, a api.ClientAction,
 	}
 	until := s.cluster.Now().Add(time.Duration(seconds) * time.Second).Unix()
 	errs := forEachClient(clients, banConcurrency, func(id string) error {
-		if old, isBanned := s.access.ActiveBan(access.BanClientID, id); isBanned && (old.Until == 0 || old.Until >= until) {
+		if old, isBanned := s.bans.ActiveBan(access.BanClientID, id); isBanned && (old.Until == 0 || old.Until >= until) {
 			return nil
 		}
-		return s.access.Ban(ctx, access.Ban{As: access.BanClientID, Who: id, Reason: conv.Deref(a.Reason), By: by, Until: until})
+		return s.bans.Ban(ctx, access.Ban{As: access.BanClientID, Who: id, Reason: conv.Deref(a.Reason), By: by, Until: until})
 	})
 	for i, err := range errs {
 		if err != nil {

@@ -14,12 +14,12 @@ import (
 type Service struct {
 	cluster *admin.Cluster
 	samples Samples
-	access  *access.Service
+	bans    *access.Bans
 }
 
 // New returns a Service, and registers its queries.
-func New(c *admin.Cluster, samples Samples, bans *access.Service) *Service {
-	s := &Service{cluster: c, samples: samples, access: bans}
+func New(c *admin.Cluster, samples Samples, bans *access.Bans) *Service {
+	s := &Service{cluster: c, samples: samples, bans: bans}
 	askSearch.Answer(c.Queries, s.search)
 	askSearchOf013.Answer(c.Queries, s.search)
 	askClient.Answer(c.Queries, s.detail)

@@ -17,7 +17,7 @@ export default async function ({ step, go, button, link, field, row, see, answer
 		await field('Rules').fill(command)
 		await change('PATCH', 'acl/groups', { items: [{ name: 'seller', add_rules: [{ permission: 'allow', action: 'subscribe', topic: 'hp/2/state' }] }] })
 		await button('Apply').click()
-		await button('Discard').waitFor({ state: 'hidden' })
+		await button('Discard changes').waitFor({ state: 'hidden' })
 		same(await rulesOf('seller'), [['hp/2/state', 'subscribe'], ['hp/1/cmd', 'publish_no_retain']], 'rules after a simultaneous change')
 		await button('Add member').click()
 		await answer('Add', { Username: 'installer', Expires: '2099-01-01T12:00' })
@@ -40,7 +40,7 @@ export default async function ({ step, go, button, link, field, row, see, answer
 		await go('device/pump')
 		await field('Rules').fill('allow all no-retain hp/#')
 		await button('Apply').click()
-		await button('Discard').waitFor({ state: 'hidden' })
+		await button('Discard changes').waitFor({ state: 'hidden' })
 		same((await read('acl/user?username=pump')).rules.map(({ topic, action }) => [topic, action]), [['hp/#', 'all_no_retain']], 'rules')
 	})
 

@@ -61,6 +61,7 @@ func TestLastReleaseOfTheSamples(t *testing.T) {
 		features + "level16":          open,
 		features + "level17":          {last: v0_11},
 		features + "level18":          {last: v0_12},
+		features + "level19":          {last: v0_13},
 	} {
 		t.Run(filepath.Base(sample), func(t *testing.T) {
 			files, err := zip.OpenReader(filepath.Join(testkit.Root(), sample+".zip"))

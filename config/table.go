@@ -170,7 +170,7 @@ func (p *pattern) match(levels []string) (string, bool) {
 	if len(levels) != len(p.levels) {
 		return "", false
 	}
-	for i, l := range p.levels {
+	for i, l := range slices.Backward(p.levels) { // patterns with one first level differ mostly in their last
 		switch {
 		case l == "$N":
 			if n, err := strconv.Atoi(levels[i]); err != nil || n < 1 || strconv.Itoa(n) != levels[i] {

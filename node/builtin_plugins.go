@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl"
@@ -113,6 +114,15 @@ func (n *Node) pluginDescriptors() []plugins.Descriptor {
 
 // Table returns all configuration keys of a node, including those of the built-in plugins and of extra.
 func Table(extra ...plugins.Descriptor) *config.Table {
+	if len(extra) == 0 {
+		return builtinTable()
+	}
+	return newTable(extra)
+}
+
+var builtinTable = sync.OnceValue(func() *config.Table { return newTable(nil) })
+
+func newTable(extra []plugins.Descriptor) *config.Table {
 	groups := [][]config.Key{config.Core(), config.EMQX5Keys, ownKeys, host.Keys, autotls.Keys, streams.Keys, reloader.Descriptor(nil, "").Keys, statsd.Descriptor(nil).Keys}
 	for _, d := range append(builtin(extra...), extra...) {
 		groups = append(groups, d.Keys)

@@ -1,14 +1,11 @@
 package engine_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -403,7 +400,6 @@ func runMistakeModel(t *testing.T, seed int) {
 
 // TestCorrectedMistakesFollowTheAccessModel runs the timed model. LACEWING_TEST_SEEDS sets the number of runs.
 func TestCorrectedMistakesFollowTheAccessModel(t *testing.T) {
-	seeds, _ := strconv.Atoi(os.Getenv("LACEWING_TEST_SEEDS"))
 	run := func(name string, seed int) {
 		t.Run(name, func(t *testing.T) {
 			if seed%3 == 0 {
@@ -412,7 +408,7 @@ func TestCorrectedMistakesFollowTheAccessModel(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) { runMistakeModel(t, seed) })
 		})
 	}
-	for seed := range cmp.Or(seeds, 30) {
+	for seed := range countModelSeeds() {
 		run(fmt.Sprint("seed ", seed), seed)
 	}
 	run("a check that causes a refresh", 84)

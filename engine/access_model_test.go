@@ -669,8 +669,7 @@ func TestSuperuserPassesOnNoOldAnswers(t *testing.T) {
 // TestDeliveriesFollowTheAccessModel compares three nodes with a plain model. A message that the model forbids is a leak, and one that
 // the model requires must arrive. LACEWING_TEST_SEEDS sets the number of runs.
 func TestDeliveriesFollowTheAccessModel(t *testing.T) {
-	seeds, _ := strconv.Atoi(os.Getenv("LACEWING_TEST_SEEDS"))
-	for seed := range cmp.Or(seeds, 30) {
+	for seed := range countModelSeeds() {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) { runAccessModel(t, seed, false) })
 		})
@@ -678,4 +677,13 @@ func TestDeliveriesFollowTheAccessModel(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) { runAccessModel(t, seed, true) })
 		})
 	}
+}
+
+// countModelSeeds returns the number of runs of an access model. The race detector makes a run ten times as slow, so it gets fewer.
+func countModelSeeds() int {
+	seeds, _ := strconv.Atoi(os.Getenv("LACEWING_TEST_SEEDS"))
+	if testkit.Race {
+		return cmp.Or(seeds, 6)
+	}
+	return cmp.Or(seeds, 30)
 }

@@ -14,6 +14,13 @@ func (e *Engine) InstallArrival(clientID string) byte {
 	return byte(code)
 }
 
+// SetFallbackQueueBytes changes fallbackQueueBytes for a test that does not run in parallel with others.
+func SetFallbackQueueBytes(t *testing.T, bytes int64) {
+	before := fallbackQueueBytes
+	fallbackQueueBytes = bytes
+	t.Cleanup(func() { fallbackQueueBytes = before })
+}
+
 // HasHandler reports whether a goroutine is handling the login or the input of c.
 func (c *Conn) HasHandler() bool { return c.hasHandler() }
 

@@ -65,7 +65,7 @@ func (c *spillScene) moveDevice() *wire {
 func TestImportedSessionQueuesOnDisk(t *testing.T) {
 	inImportScene(t, func(t *testing.T, c *spillScene) {
 		c.publish(spillMessages, 1)
-		if s := c.nodes[0].e.Backlog().Stats(); s.LiveBytes < 64<<20 {
+		if s := c.nodes[0].e.Backlog().Stats(); s.LiveBytes < 64*spillUnit {
 			t.Errorf("got %+v, want the queue in pages", s)
 		}
 		c.restart(0)
@@ -81,7 +81,7 @@ func TestLongHandoverKeepsTheOrderWithoutDuplicates(t *testing.T) {
 		w.e.SetPredecessor(oldBroker(0))
 		c.bridge(spillMessages)
 		c.restart(0) // the engine restores the copies before it learns of the predecessor
-		w.e.Backlog().SetMemory(16 << 20)
+		w.e.Backlog().SetMemory(16 * spillUnit)
 		c.settle()
 		w.e.SetPredecessor(oldBroker(c.sent))
 		device := c.moveDevice()
@@ -166,7 +166,7 @@ func TestPacedImportPagesItsQueueAndRepeatsNothing(t *testing.T) {
 				return len(done) > 0
 			})
 			testkit.Must(t, <-done)
-			if most > 32<<20 {
+			if most > 32*spillUnit {
 				t.Errorf("the queue took %d bytes of memory", most)
 			}
 		}

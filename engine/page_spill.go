@@ -19,8 +19,6 @@ import (
 //     waits for a commit or can be rejected by the store, and a restore finds only pages without a session, which it deletes.
 
 const (
-	// maxCleanMemory is the largest share of one queue, in unpagedBytes.
-	maxCleanMemory = fallbackQueueBytes
 	// minCleanMemory is the size below which the pager ignores a queue.
 	minCleanMemory = 4 << 10
 	// unlimitedAllowance applies until SetMemoryUse is called.
@@ -106,7 +104,7 @@ func (p *pager) selectSpills(sessions []*Session) (spilling []*Session, readers 
 		share = fair.Keep(allowance-allowance/8, []fair.Group{{Holders: holders}})[0]
 	}
 	for _, q := range queues {
-		keep := min(q.unpaged, maxCleanMemory)
+		keep := min(q.unpaged, fallbackQueueBytes)
 		if q.memory > share {
 			keep = min(keep, int64(float64(q.unpaged)*float64(share)/float64(q.memory)))
 		}

@@ -12,8 +12,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// The messages of these tests exceed the 64 MiB that a clean session may have in memory.
-const spillMessages, spillSize = 400, 256 << 10
+// These tests are a model at a quarter of the real size, in which spillUnit stands for 1 MiB. Their messages exceed the 64 units
+// that a clean session may have in memory.
+const (
+	spillUnit                = 256 << 10
+	spillMessages, spillSize = 400, spillUnit / 4
+)
 
 // spillScene has the clean session "slow" on node 0, which takes no messages yet, and a publisher on the last node.
 type spillScene struct {
@@ -24,13 +28,14 @@ type spillScene struct {
 }
 
 func inSpillScene(t *testing.T, nodes int, filter string, test func(t *testing.T, c *spillScene)) {
+	engine.SetFallbackQueueBytes(t, 64*spillUnit)
 	inSpaceScene(t, nodes, func(t *testing.T, scene *spaceScene) {
 		forcePaging(t, 0) // the engine has to start its rounds by itself
 		c := &spillScene{spaceScene: scene}
 		for _, s := range c.stores {
 			s.unlimited = true
 		}
-		c.nodes[0].e.Backlog().SetMemory(16 << 20)
+		c.nodes[0].e.Backlog().SetMemory(16 * spillUnit)
 		c.slow = c.connect(0, "slow")
 		c.slow.say(sub(filter, 2))
 		c.publisher = c.connect(nodes-1, "publisher")
@@ -109,10 +114,10 @@ func TestLongQueueOfACleanSessionContinuesOnDisk(t *testing.T) {
 				w := c.nodes[0]
 				before := w.m.Staged()
 				if c.publish(100, qos); w.m.Staged() != before {
-					t.Errorf("a queue of 25 MiB has staged %d bytes", w.m.Staged()-before)
+					t.Errorf("a queue of 25 units has staged %d bytes", w.m.Staged()-before)
 				}
 				c.publish(spillMessages-100, qos)
-				if s := w.e.Backlog().Stats(); s.LiveBytes < 24<<20 || w.m.Staged()-before > 1<<20 {
+				if s := w.e.Backlog().Stats(); s.LiveBytes < 24*spillUnit || w.m.Staged()-before > spillUnit {
 					t.Errorf("got %+v and %d bytes in the journal, want the messages only in pages", s, w.m.Staged()-before)
 				}
 				if !w.m.Clean() {
@@ -137,7 +142,7 @@ func TestSpilledQueuesShareTheirMessages(t *testing.T) {
 			last.all()
 		}
 		c.publish(spillMessages, 1)
-		if s := c.nodes[0].e.Backlog().Stats(); s.WrittenBytes < 24<<20 || s.WrittenBytes > 64<<20 {
+		if s := c.nodes[0].e.Backlog().Stats(); s.WrittenBytes < 24*spillUnit || s.WrittenBytes > 64*spillUnit {
 			t.Errorf("got %+v for 16 queues, want each message about once", s)
 		}
 		if got := c.drain(last); !slices.Equal(got, numbersUpTo(spillMessages)) {
@@ -290,10 +295,10 @@ func TestManySlowCleanSessionsLoseNothing(t *testing.T) {
 }
 
 func TestCleanQueueKeepsItsShareOfMemoryWhenItsPagesGo(t *testing.T) {
-	const allowance = 16 << 20
+	const allowance = 16 * spillUnit
 	inSpillScene(t, 1, "t", func(t *testing.T, c *spillScene) {
 		e := c.nodes[0].e
-		e.Backlog().SetMemory(1 << 20)
+		e.Backlog().SetMemory(spillUnit)
 		c.leaveMemory(allowance)
 		if c.publish(20, 1); e.Backlog().Stats().WrittenBytes > 0 {
 			t.Errorf("got %+v after a short burst, want nothing written", e.Backlog().Stats())

@@ -201,7 +201,7 @@ func (s *Session) maySpill() bool {
 // spills reports whether such a queue has pages, or is so long that it soon will. It then rejects no message. s.mu is held.
 func (s *Session) spills() bool {
 	q := &s.queue
-	isLong := q.Paged().Pages > 0 || q.Bytes() >= fallbackQueueBytes/2 || s.unpagedBytes() >= maxCleanMemory
+	isLong := q.Paged().Pages > 0 || q.Bytes() >= fallbackQueueBytes/2 || s.unpagedBytes() >= fallbackQueueBytes
 	return isLong && s.maySpill()
 }
 
@@ -216,7 +216,7 @@ func (s *Session) noteCleanQueued(b *Batch, sl *slot) {
 	p := &s.e.pager
 	holders := max(sl.Msg.Refs()-1, 1) // without the publication, which has not ended yet
 	isOverAllowance := p.growClean(int64(sl.Msg.Memory())/int64(holders) + queue.DeliveryOverhead)
-	if (isOverAllowance || size > maxCleanMemory+maxCleanMemory/8) && p.requestSpill() {
+	if (isOverAllowance || size > fallbackQueueBytes+fallbackQueueBytes/8) && p.requestSpill() {
 		b.reply.awaitsRound = true
 	}
 }

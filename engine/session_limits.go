@@ -15,12 +15,14 @@ const (
 	// offlineQueueLen is the number of messages that an offline session accepts under DefaultQueueLen, if its queue
 	// cannot grow on disk.
 	offlineQueueLen = 1000
-	// fallbackQueueBytes limits such a queue where nothing else would.
-	fallbackQueueBytes = 64 << 20
 	// maxQueuedQoS0 limits the QoS 0 messages that wait for a connection. A small message takes far more memory than
 	// it counts toward a byte limit, and memory pressure is no remedy, because it would affect all clients.
 	maxQueuedQoS0 = 1 << 18
 )
+
+// fallbackQueueBytes limits a queue that cannot grow on disk where nothing else would. It is also the largest share of memory that the
+// queue of a clean session gets, in unpagedBytes. Only tests change it.
+var fallbackQueueBytes int64 = 64 << 20
 
 // reportedQueueLen returns the length limit of the queue as the APIs show it. The default appears as EMQ's limit, which programs
 // divide by, until a queue that can grow on disk has outgrown it.

@@ -128,6 +128,7 @@ func isPrefix(got, whole *engine.Stored, least int) error {
 // Zeros where something was not known to be acknowledged are the end, and zeros before that are refused. A file that is
 // shorter than it was made has lost its end, wherever that is.
 func TestTornTails(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	m, whole := small(t)
 	names := m.names()
 	last := names[len(names)-1]
@@ -178,6 +179,7 @@ func TestTornTails(t *testing.T) {
 
 // One wrong bit in any byte loses nothing, and two never change the content silently.
 func TestFlippedBytes(t *testing.T) {
+	testkit.SkipRaceInMergeCheck(t)
 	m, whole := small(t)
 	for _, name := range m.names() {
 		for at := range min(used(m[name])+40, len(m[name])) {

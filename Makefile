@@ -12,7 +12,7 @@ export PATH := $(PATH):$(CURDIR)/bin/.conda
 unexport LACEWING_CONFIG LACEWING_PASSWORD NOTIFY_SOCKET WATCHDOG_USEC $(filter EMQ_% EMQX_%,$(.VARIABLES))
 unexport $(foreach name,$(filter LACEWING_%,$(.VARIABLES)),$(if $(findstring __,$(name)),$(name)))
 
-.PHONY: help help-all test-clusters test-timed test-compile race-core race-rest check-release
+.PHONY: help help-all test-clusters test-simulated test-timed test-compile race-core race-rest check-release
 .PHONY: test test-changed test-full test-all test-rest test-binary setup race race-all race-compile repeat check build lint lint-go lint-scripts lint-console
 .PHONY: lint-source lint-openapi api-compat api-baseline vuln fuzz conformance dist licences gen gen-check sdk
 
@@ -31,15 +31,15 @@ FRESH ?= $(strip $(foreach name,$(filter LACEWING_% RAPID_%,$(.VARIABLES)),$(fil
 test-all test-clusters test-timed race-all: FRESH = 1
 ifeq ($(and $(MERGE_CHECK),$(TEST_TIMES)),)
 FRESH := $(FRESH)$(CI)
-test-rest race: FRESH = 1
+test-rest test-simulated race: FRESH = 1
 endif
 
 # Property tests and the users of testkit.RandomSeed try the same cases in each run. With RAPID_SEED=0, and in "make repeat", they try random ones.
-test test-changed test-full test-all test-rest test-clusters test-timed race race-all: export RAPID_SEED ?= 1
+test test-changed test-full test-all test-rest test-simulated test-clusters test-timed race race-all: export RAPID_SEED ?= 1
 
 # Tests and their nodes allocate much and keep little, so by default they spend a sixth of their time collecting garbage. A test
 # that measures the memory of a node gives it testkit.DefaultGC.
-test test-changed test-full test-all test-rest test-clusters test-timed race race-all gen: export GOGC = 400
+test test-changed test-full test-all test-rest test-simulated test-clusters test-timed race race-all gen: export GOGC = 400
 
 help:
 	@awk -f tools/help.awk $(MAKEFILE_LIST)
@@ -75,7 +75,11 @@ test-clusters: test-binary
 test-timed: test-binary
 	@$(BROKER_ID) $(TEST) -tags integration -v -run '^TestNodeLoss$$' ./conformance/cluster -timed
 
-# test-rest runs all tests of the packages that test, test-clusters and lint-source do not cover.
+# test-simulated runs the simulation of clusters. CI gives it a low priority, so its timeout is long.
+test-simulated:
+	@tools/test.sh simulated $(TEST) -tags integration -timeout 55m
+
+# test-rest runs all tests of the packages that test, test-clusters, test-simulated and lint-source do not cover.
 test-rest: test-binary
 	@$(TIER) rest $(TEST) -tags integration
 

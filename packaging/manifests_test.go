@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"os"
@@ -18,6 +19,8 @@ import (
 	"strings"
 	"testing"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -28,9 +31,11 @@ const (
 	composeFile  = "compose/compose.yaml"
 )
 
-// strict reads a file as its published types say, into what is given here of them.
+// strict decodes a file with the published types of its format, and copies the fields that into has. Those types take minutes to
+// compile, so the calling test runs daily.
 func strict(t *testing.T, format, path string, into any) error {
 	t.Helper()
+	testkit.SkipInMergeCheck(t)
 	at, err := filepath.Abs(path)
 	if err != nil {
 		t.Fatal(err)
@@ -189,18 +194,26 @@ func listening(t *testing.T, c *config.Config) (ports []int) {
 	return ports
 }
 
-// kubernetes reads a manifest.
+// kubernetes reads a manifest, and checks it against the published types in a subtest.
 func kubernetes(t *testing.T, file string) map[string]object {
 	t.Helper()
-	var list []object
-	if err := strict(t, "kubernetes", file, &list); err != nil {
-		t.Fatal(err)
-	}
+	t.Run("types", func(t *testing.T) { testkit.Must(t, strict(t, "kubernetes", file, new(any))) })
+	manifest, err := os.ReadFile(file)
+	testkit.Must(t, err)
 	objects := map[string]object{}
-	for _, o := range list {
+	for documents := yaml.NewDecoder(bytes.NewReader(manifest)); ; {
+		var document map[string]any
+		err := documents.Decode(&document)
+		if errors.Is(err, io.EOF) {
+			return objects
+		}
+		testkit.Must(t, err)
+		text, err := json.Marshal(document) // unlike YAML, JSON matches field names in any case
+		testkit.Must(t, err)
+		var o object
+		testkit.Must(t, json.Unmarshal(text, &o))
 		objects[o.Kind+"/"+o.Metadata.Name] = o
 	}
-	return objects
 }
 
 // podVars are the variables of the pod with that number.

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Selects the tests of a tier, and runs them. It also works with the bash 3.2 of macOS.
 #
-#   test.sh quick|clusters|rest|source|full|changed GO-TEST-COMMAND...
+#   test.sh quick|clusters|simulated|rest|source|full|changed GO-TEST-COMMAND...
 #   test.sh check
 #
-# The tiers quick, source, clusters and rest divide the module's packages among them. A new package belongs to rest.
+# The tiers quick, source, clusters, simulated and rest divide the module's packages among them. A new package belongs to rest.
 # shellcheck disable=SC2046,SC2086 # the lists are split into words on purpose
 set -euf -o pipefail
 cd "$(dirname "$0")/.."
@@ -20,6 +20,9 @@ source='./engine/internal/boundary ./conformance/.../mutants'
 
 # These tests inject faults into real clusters. Too many tests beside them would cause further faults.
 clusters='./conformance/cluster ./conformance/processes ./conformance/races'
+
+# These tests run on a simulated clock, so they can use the CPU time that other tests leave, however little that is.
+simulated='./conformance/simulation'
 
 # The slow packages are named first so that they start first.
 all='./conformance/cluster ./conformance/processes ./conformance/operations ./packaging ./conformance/console ./conformance/features ./node ./engine ./conformance/... ./...'
@@ -105,8 +108,11 @@ quick)
 clusters)
 	"$@" $clusters
 	;;
+simulated)
+	"$@" $simulated
+	;;
 rest)
-	packages=$(tested $all | without $quick $source $clusters)
+	packages=$(tested $all | without $quick $source $clusters $simulated)
 	"$@" $packages
 	;;
 source)
@@ -128,7 +134,7 @@ check)
 	check
 	;;
 *)
-	echo "usage: $0 quick|clusters|rest|source|full|changed GO-TEST-COMMAND... or $0 check" >&2
+	echo "usage: $0 quick|clusters|simulated|rest|source|full|changed GO-TEST-COMMAND... or $0 check" >&2
 	exit 2
 	;;
 esac

@@ -105,10 +105,11 @@ if (process.env.LACEWING_API) {
           LACEWING_DIALECT: dialect,
         };
         await test(env);
-        await must(join(here, 'generators', 'check.sh'), [], { env, timeout: 900_000 });
-        if (dialect === 'items') {
-          await must(example, ['-url', node.api, '-app', application.id], { env });
-          await compileClients(node.api, join(here, 'build', 'other'));
+        if (dialect === 'items') await must(example, ['-url', node.api, '-app', application.id], { env });
+        // The clients of other generators take minutes to compile, so they are checked daily.
+        if (!process.env.MERGE_CHECK) {
+          await must(join(here, 'generators', 'check.sh'), [], { env, timeout: 900_000 });
+          if (dialect === 'items') await compileClients(node.api, join(here, 'build', 'other'));
         }
       } finally {
         await stop(node.child);

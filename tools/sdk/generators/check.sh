@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
 # Generates Go clients from the documents that the node at LACEWING_DASHBOARD serves, with the generators' default options, and calls that
-# node with them. The merge check leaves out ogen, whose clients take minutes to compile.
+# node with them.
 set -euo pipefail
 cd "$(dirname "$0")"
 root=$(cd ../../.. && pwd)
 generators=(oapi ogen)
-[ -z "${MERGE_CHECK:-}" ] || generators=(oapi)
 
 generate_oapi() {
 	go -C "$root" tool -modfile=tools/gen/go.mod oapi-codegen -generate types,client -package "$2" "$1" >"oapi/$2/client.go"

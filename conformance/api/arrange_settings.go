@@ -12,6 +12,10 @@ import (
 // anonymousKey is the one key whose default differs from the value in the examples.
 const anonymousKey = "mqtt.allow_anonymous"
 
+// errHiddenOverrides means that a Lacewing server has refused to show its runtime values to the admin user. An example that changes
+// anonymousKey is then skipped, because the APIs of EMQ show its default, auto, as false.
+var errHiddenOverrides = errors.New("restoring " + anonymousKey + " needs the address of the dashboard listener")
+
 // setting gives a key the value that the example shows, until the scene ends.
 func (w *scene) setting(ctx context.Context, app, key, value string) error {
 	if err := w.t.permitUpdate(key); err != nil {
@@ -31,7 +35,7 @@ func (w *scene) updateConfig(app, key, value string) call {
 // such a value, so that needs the Lacewing API. Without it, only the given key is restored.
 func (w *scene) restoreSetting(ctx context.Context, key string) error {
 	before, err := w.readOverrides(ctx)
-	if err != nil {
+	if isShownExactly := errors.Is(err, errHiddenOverrides) && key != anonymousKey; err != nil && !isShownExactly {
 		return err
 	}
 	if before == nil {
@@ -60,6 +64,9 @@ type overrides map[string]map[string]any
 // readOverrides returns nil for a server that has only the APIs of EMQ.
 func (w *scene) readOverrides(ctx context.Context) (overrides, error) {
 	answer, err := w.t.send(ctx, call{on: onDashboard, method: http.MethodGet, path: lacewingPrefix + "overrides"})
+	if member(answer.Body, "code") == "unauthorized" {
+		return nil, errHiddenOverrides
+	}
 	items, isLacewing := member(answer.Body, "items").([]any)
 	if err != nil || !isLacewing {
 		return nil, err

@@ -409,6 +409,8 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 	}
 	if change, isSkipped := errors.AsType[accessChange](err); isSkipped {
 		res.Skipped, res.ChangesAccess, err = change.Error(), true, nil
+	} else if errors.Is(err, errHiddenOverrides) {
+		res.Skipped, err = errHiddenOverrides.Error(), nil
 	} else if t.Elsewhere && isOnALaterPage(res) {
 		res.Skipped, res.Diffs = "the server has more rows than fit on the example's page", nil
 	}

@@ -74,6 +74,17 @@ func TestContract(t *testing.T) {
 			}
 		}
 	})
+	t.Run("without the dashboard listener", func(t *testing.T) {
+		var out bytes.Buffer
+		args := []string{"--base", base, "--mqtt", n.Addr("mqtt:tcp external"), "--version", "v2", "--change-access", "--only", "v2.*config*"}
+		code, err := run(t.Context(), args, &out, io.Discard)
+		if code != exitGood || err != nil || !strings.Contains(out.String(), "needs the address of the dashboard listener") {
+			t.Errorf("exit %d, %v\n%s", code, err, &out)
+		}
+		if got := n.Config().Text("mqtt.allow_anonymous"); got != "auto" {
+			t.Errorf("the run has left mqtt.allow_anonymous = %s, want auto", got)
+		}
+	})
 	t.Run("Lacewing API", func(t *testing.T) {
 		var out bytes.Buffer
 		code, err := run(t.Context(), flags("--base", base, "--version", "lacewing", "--only", "lacewing.*node*"), &out, io.Discard)

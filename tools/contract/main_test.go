@@ -76,7 +76,7 @@ func TestContract(t *testing.T) {
 	})
 	t.Run("without the dashboard listener", func(t *testing.T) {
 		var out bytes.Buffer
-		args := []string{"--base", base, "--mqtt", n.Addr("mqtt:tcp external"), "--version", "v2", "--change-access", "--only", "v2.*config*"}
+		args := []string{"--base", base, "--mqtt", n.Addr("mqtt:tcp external"), "--version", "v2", "--change-access", "--only", "*config*"}
 		code, err := run(t.Context(), args, &out, io.Discard)
 		if code != exitGood || err != nil || !strings.Contains(out.String(), "needs the address of the dashboard listener") {
 			t.Errorf("exit %d, %v\n%s", code, err, &out)

@@ -217,9 +217,9 @@ func TestManageDeadLetters(t *testing.T) {
 	b.wantDeadLetters("6", "7")
 }
 
-// TestDeadLettersOnDisk checks dead letters that exceed the memory for queues.
+// TestDeadLettersOnDisk checks dead letters that exceed the memory for queues. It is not parallel, because the first listing
+// reads all of them within the time limit of a request.
 func TestDeadLettersOnDisk(t *testing.T) {
-	t.Parallel()
 	const total, size = 900, 80 << 10
 	var status atomic.Int64
 	status.Store(http.StatusUnprocessableEntity)

@@ -92,6 +92,9 @@ func TestSiteGrowsOutOfMosquitto(t *testing.T) {
 		equal(t, name+": # matches a $ topic", app.publish("$x", "x", packet.Publish{QoS: 1}), false)
 		equal(t, name+": the app may publish", app.publish("cmd/pump", name, packet.Publish{QoS: 1}) && app.publish("up/x", name, packet.Publish{QoS: 1}), true)
 		testkit.Eventually(t, name+": the bridge's message", func() bool { return slices.Contains(hq.messages(), "up/x="+name) })
+		// After these pings, the remote broker has sent its PUBACK and the site has read it, so a stop leaves the bridge's queue empty.
+		hq.received()
+		app.received()
 	}
 
 	s.runMosquitto()

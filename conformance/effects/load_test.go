@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -134,12 +133,6 @@ func TestBadPackets(t *testing.T) {
 func TestHalfOpen(t *testing.T) {
 	p := launch(t, 0, map[string]string{"zone.external.idle_timeout": "1s", "listener.ssl.external": "127.0.0.1:0",
 		"listener.ssl.external.handshake_timeout": "1s", "listener.ws.external": "127.0.0.1:0"})
-	testkit.Eventually(t, "all five listen", func() bool {
-		for _, m := range regexp.MustCompile(`listener="([^"]+)" address=(\S+)`).FindAllStringSubmatch(p.Output.String(), -1) {
-			p.address[m[1]] = m[2]
-		}
-		return len(p.address) >= 5
-	})
 	b := p.watch()
 	memory := p.grownAtMost(64 << 20)
 	var open []net.Conn

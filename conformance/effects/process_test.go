@@ -36,13 +36,12 @@ func launch(t *testing.T, descriptors int, settings map[string]string, flags ...
 	cmd.Env = append(os.Environ(), testkit.DefaultGC)
 	p := &program{Process: testkit.Start(t, cmd), t: t, address: map[string]string{}}
 	t.Cleanup(p.stop)
-	listening := regexp.MustCompile(`listener="([^"]+)" address=(\S+)\s`)
-	testkit.Must(t, p.Await(testkit.Check(func() bool {
-		for _, m := range listening.FindAllStringSubmatch(p.Output.String(), -1) {
-			p.address[m[1]] = strings.Replace(m[2], "[::]", "127.0.0.1", 1) // the default password needs a local host name
-		}
-		return len(p.address) >= 3
-	})))
+	// The node logs its limits after all of its listeners, however many the settings add.
+	_, err := p.Match(&p.Output, `msg="resource limits"`)
+	testkit.Must(t, err)
+	for _, m := range regexp.MustCompile(`listener="([^"]+)" address=(\S+)\s`).FindAllStringSubmatch(p.Output.String(), -1) {
+		p.address[m[1]] = strings.Replace(m[2], "[::]", "127.0.0.1", 1) // the default password needs a local host name
+	}
 	return p
 }
 

@@ -113,7 +113,8 @@ working directory and with its variables. It fails for the same settings, and re
 
 For a mosquitto.conf, it writes lacewing.conf and acl.conf, and puts the password hashes and secrets
 into the subdirectory private. A start with the new lacewing.conf imports the users once. Without
---output, the files go into the directory ` + migrate.DefaultOutput + ` beside mosquitto.conf.
+--output, the files go into the directory ` + migrate.DefaultOutput + ` beside mosquitto.conf. In a
+container, the directory must be on a volume.
 
 For EMQX 5, the output contains the passwords and the cookie. Without --output, it is printed.`,
 		Example: "  lacewing config translate /etc/mosquitto/mosquitto.conf --output /etc/lacewing\n" +

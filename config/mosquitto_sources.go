@@ -36,7 +36,7 @@ func (s Sources) AddDirectory(path string, entries []fs.DirEntry) {
 }
 
 // ListChanged returns the paths whose content is different now. For one that cannot be read, it compares the digest in lastLoaded, if
-// there is one.
+// there is one. The image's default file counts as missing, because it only shows that a new container lacks the real one.
 func (s Sources) ListChanged(lastLoaded Sources) (paths []string) {
 	now := Sources{}
 	for _, path := range sortedKeys(s) {
@@ -44,12 +44,23 @@ func (s Sources) ListChanged(lastLoaded Sources) (paths []string) {
 		if entries, err := os.ReadDir(path); err == nil {
 			now.AddDirectory(path, entries)
 		} else if data, err := os.ReadFile(path); err == nil {
-			text, _ := Text(data) // an invalid text differs from the recorded one
-			now.AddFile(path, text)
+			if text, _ := Text(data); !isImageDefault(text) { // an invalid text differs from the recorded one
+				now.AddFile(path, text)
+			}
 		}
 		if now[path] != "" && now[path] != s[path] {
 			paths = append(paths, path)
 		}
 	}
 	return paths
+}
+
+// isImageDefault reports whether text is packaging/mosquitto/mosquitto.conf, of any release: it has that heading, and no option.
+func isImageDefault(text string) bool {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			return false
+		}
+	}
+	return strings.HasPrefix(text, "# The default configuration of the image.")
 }

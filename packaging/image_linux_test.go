@@ -331,6 +331,21 @@ func TestMosquittoImage(t *testing.T) {
 	c.mustExec("mosquitto_pub -h 127.0.0.1 -u first -P secret -t t -n")
 	c.stop()
 
+	// The translation of a single mounted file lands on the data volume. The next container has the default file in its place.
+	const translate, own = "lacewing config translate /mosquitto/config/mosquitto.conf", "/mosquitto/data/lacewing-config"
+	file := testkit.WriteFile(t, filepath.Join(t.TempDir(), "mosquitto.conf"), []byte("listener 1883\nallow_anonymous true\n"))
+	testkit.Must(t, os.Chmod(file, 0o644))
+	c = run("-v moved:/mosquitto/data -v " + file + ":/mosquitto/config/mosquitto.conf IMAGE")
+	if out, ok := c.exec(translate); ok || !strings.Contains(out, translate+" --output "+own) {
+		t.Errorf("got %s, want a refusal with the command for the data volume", out)
+	}
+	c.mustExec(translate + " --output " + own)
+	c.stop()
+	c = run("-v moved:/mosquitto/data IMAGE lacewing start -c " + own + "/lacewing.conf")
+	c.carryMessage()
+	c.mustExec("lacewing ctl status")
+	c.stop()
+
 	data := t.TempDir() // it belongs to root, and no script changes that
 	testkit.Must(t, os.Chmod(data, 0o755))
 	c = run("-v " + data + ":/mosquitto/data --entrypoint /usr/sbin/mosquitto IMAGE -c /mosquitto-no-auth.conf")

@@ -43,11 +43,17 @@ func TranslateMosquitto(o config.LoadOptions, dir string, give func(path, dataDi
 		return fmt.Errorf("the sessions and messages of mosquitto.db would be left behind; stop mosquitto, run \"lacewing start -c %s\" once, and repeat this command "+
 			"(to leave them behind, set LACEWING_COMPAT__ACCEPT_LOSSES=%s)", shell.Quote(o.File), mosquitto.DatabaseLoss)
 	}
+	isStated := dir != ""
 	dir, dirErr := filepath.Abs(cmp.Or(dir, filepath.Join(filepath.Dir(o.File), DefaultOutput)))
 	dataDir, err := filepath.Abs(cfg.String("node.data_dir"))
 	source, sourceErr := filepath.Abs(o.File)
 	if err = errors.Join(dirErr, err, sourceErr); err != nil {
 		return err
+	}
+	if node.IsInImage() {
+		if err := readMounts().checkOutput(o, dir, isStated, dataDir); err != nil {
+			return err
+		}
 	}
 	w := ownWriter{values: map[string]string{}, files: map[string][]byte{}}
 	if err := errors.Join(w.addSettings(cfg.Translation().Settings), w.addUsers(data, cfg.Mosquitto().HasPasswords)); err != nil {

@@ -74,6 +74,7 @@ var exceptions = map[string][]string{
 	"node":                        {"node/..."},
 	"node/internal/...":           {"node/..."},
 	"internal/audit":              {"internal/caller", "internal/lazyregexp"},
+	"internal/clientattr":         {"internal/certname"},
 	"internal/configured":         {"internal/atomicfile", "internal/longlock"},
 	"internal/risk":               {"internal/shell"},
 	"internal/rulesql":            {"internal/cborwire", "internal/membudget"},

@@ -151,7 +151,7 @@ func TestBroughtAlong(t *testing.T) {
 	c := load(t, config.LoadOptions{File: "testdata/brought.conf"})
 	if got, want := c.Notices(), []string{
 		"testdata/brought.conf:3: node.cookie is EMQ's publicly known default, so anyone who can reach the cluster port can join the cluster; set your own",
-		"ignoring EMQ settings that have no effect in Lacewing: cluster.autoheal, listener.ssl.external.reuse_sessions, " +
+		"ignoring EMQ settings that have no effect in Lacewing: cluster.autoheal, " +
 			"listener.tcp.external.send_timeout, log.to, node.max_ports, node.process_limit, rpc.tcp_server_port, zone.external.force_gc_policy",
 	}; !slices.Equal(got, want) {
 		t.Errorf("notices: got %q, want %q", got, want)

@@ -159,7 +159,7 @@ func listenerKeys() []Key {
 		if k.proto == "ssl" || k.proto == "wss" {
 			keys = append(keys, tlsKeys(p, "listener")...)
 			keys = append(keys, Key{Name: p + ".max_record_size", Type: Bytesize, Default: "16KB", Min: 512, Max: 16 << 10, Guards: Nothing,
-				Doc: "Maximum amount of data in one TLS record to a client. Lower it for devices that have a small TLS buffer and do not announce it. A client that announces a lower limit in its handshake gets that limit."})
+				Doc: "Maximum amount of data in one TLS record to a client. Lower it for devices that have a small TLS buffer and do not announce it. A client that announces a lower limit in its handshake gets that limit. A session ticket above the limit is not sent."})
 		}
 		keys = append(keys, peerCertKeys(p)...)
 	}
@@ -207,8 +207,8 @@ func streamKeys(p, what string) []Key {
 }
 
 func peerCertKeys(p string) []Key {
-	return []Key{{Name: p + ".peer_cert_as_username", Type: Enum, Enum: []string{"off", "cn", "dn", "rfc2253", "crt"}, Default: "off", Guards: Identity, Permissive: "off",
-		Doc: "Take the username from the client certificate: its common name (cn), its distinguished name (dn), that name as OpenSSL and mosquitto write it (rfc2253), or the whole certificate in binary DER form (crt). Behind a load balancer that terminates TLS, the name comes from the PROXY protocol version 2 header. A client without a certificate is accepted only if an authentication plugin accepts its password."},
+	return []Key{{Name: p + ".peer_cert_as_username", Type: Enum, Enum: []string{"off", "cn", "dn", "rfc2253", "crt", "san_dns", "san_uri", "san_email"}, Default: "off", Guards: Identity, Permissive: "off",
+		Doc: "Take the username from the client certificate: its common name (cn), its distinguished name (dn), that name as OpenSSL and mosquitto write it (rfc2253), the whole certificate in binary DER form (crt), or the DNS name, URI or mail address among its subject alternative names (san_dns, san_uri, san_email). A certificate that has no alternative name of the selected kind, or several different ones, is refused. Behind a load balancer that terminates TLS, the name comes from the PROXY protocol version 2 header. A client without a certificate is accepted only if an authentication plugin accepts its password."},
 		{Name: p + ".peer_cert_first_cn", Type: Flag, Default: "off", Unlisted: true, Guards: Identity, Permissive: "false",
 			Doc: "Whether the username is the first of a certificate's common names, as in mosquitto. With off, it is the last."},
 		{Name: p + ".peer_cert_login", Type: Flag, Default: "off", Guards: Logins, Permissive: "true",
@@ -236,6 +236,8 @@ func tlsKeys(p, what string) []Key {
 			Doc: "TLS versions to accept. Every version between the lowest and the highest listed is enabled. tlsv1 and tlsv1.1 are insecure and are logged at startup; enable them only for devices that support nothing newer."},
 		{Name: p + ".ciphers", Type: List, Guards: Nothing,
 			Doc: "Cipher suites for TLS 1.2 and earlier, by IANA or OpenSSL name. Unsupported names are ignored. The default is a secure set, extended with the suites that old devices need if tlsv1 or tlsv1.1 is enabled."},
+		{Name: p + ".reuse_sessions", Type: Flag, Default: "on", Guards: Nothing,
+			Doc: "Whether clients get session tickets, with which they can resume a TLS session. A ticket contains the client's certificate chain, so turn this off for devices that have a small TLS buffer and do not announce it."},
 		{Name: p + ".handshake_timeout", Type: Duration, Default: "15s", Min: 1, Guards: Nothing,
 			Doc: "Timeout for the TLS handshake."},
 	}

@@ -122,13 +122,13 @@ func webSocketKeys(p, pathKey, path string) []Key {
 	}
 }
 
-// dtlsKeys returns the TLS keys without those for versions and cipher suites. EMQ put keyfile and certfile directly
+// dtlsKeys returns the TLS keys without those for versions, cipher suites and tickets. EMQ put keyfile and certfile directly
 // under the plugin's name, so those names are aliases.
 func (s Socket) dtlsKeys() (keys []Key) {
 	p := s.Prefix()
 	for _, k := range tlsKeys(p, "listener") {
 		switch name := strings.TrimPrefix(k.Name, p); name {
-		case ".tls_versions", ".ciphers":
+		case ".tls_versions", ".ciphers", ".reuse_sessions":
 			continue
 		case ".keyfile", ".certfile":
 			k.Aliases = []string{s.Plugin + name}

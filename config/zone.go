@@ -149,7 +149,7 @@ type Listener struct {
 	Access               []AccessRule // the first match decides; without a match the connection is allowed
 	ProxyProtocol        bool
 	ProxyProtocolTimeout time.Duration
-	PeerCertAsUsername   string // "", cn, dn, rfc2253, crt
+	PeerCertAsUsername   string // "", cn, dn, rfc2253, crt, san_dns, san_uri, san_email
 	PeerCertLogin        bool
 	UseFirstCommonName   bool // as in mosquitto; otherwise the last one is the username
 	RequireUsername      bool
@@ -218,6 +218,7 @@ type TLS struct {
 	IgnoresDemand             bool     // fail_if_no_peer_cert is on without verify_peer, which has no effect in EMQ
 	Versions                  []string // tlsv1.3, tlsv1.2, ...
 	Ciphers                   []string // empty selects the default suites
+	NoTickets                 bool     // reuse_sessions is off
 	HandshakeTimeout          time.Duration
 	MaxRecordSize             int // bytes; 0 is the limit of TLS
 }
@@ -298,6 +299,7 @@ func (c *Config) TLS(key string) TLS {
 	t := c.certificates(key)
 	if c.Has(key + ".tls_versions") { // DTLS has no such keys
 		t.Versions, t.Ciphers = c.List(key+".tls_versions"), c.List(key+".ciphers")
+		t.NoTickets = !c.Bool(key + ".reuse_sessions")
 	}
 	return t
 }

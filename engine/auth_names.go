@@ -194,7 +194,7 @@ func (u PeerCertUse) valid() bool {
 	case PeerCertNone, PeerCertCommonName, PeerCertSubject, PeerCertRFC2253, PeerCertWhole:
 		return true
 	}
-	return false
+	return certname.IsAltKind(string(u))
 }
 
 // name returns the username that u selects from cert, or "" if there is none. cert may be nil.
@@ -212,7 +212,28 @@ func (u PeerCertUse) name(cert *PeerCert) string {
 	case PeerCertWhole:
 		return cert.DER
 	}
-	return ""
+	name, _ := cert.AltNames.Get(string(u))
+	return name
+}
+
+// lacksAltName reports whether the listener takes usernames from an alternative name, and the client has a certificate that provides none.
+// No password admits such a client.
+func (c *Conn) lacksAltName(hs *handshake) bool {
+	return hs.certNameMissing && (c.info.PeerCert != nil || c.info.ProxySawCert) && certname.IsAltKind(string(c.l.options().PeerCertAsUsername))
+}
+
+// explainMissingName says why a client has no username from a certificate.
+func (c *Conn) explainMissingName() string {
+	cert, use := c.info.PeerCert, string(c.l.options().PeerCertAsUsername)
+	switch {
+	case cert == nil && !c.info.ProxySawCert:
+		return "no verified client certificate in the TLS handshake or the PROXY protocol header"
+	case cert == nil, cert.Trust != nil && c.info.ProxyEndsTLS, cert.DER == "" && c.info.Proxied:
+		return "the PROXY protocol header lacks the client certificate, which is needed for " + use
+	case certname.IsAltKind(use):
+		return "the client certificate has no " + use + ", or several different ones"
+	}
+	return "the client certificate has no " + use
 }
 
 // namesUnderDN returns the names that a client of a listener with PeerCertRFC2253 would have with PeerCertSubject, and otherwise empty ones.
@@ -239,12 +260,8 @@ func (n *missingNameLog) log(c *Conn, now int64) {
 		return
 	}
 	o := c.l.options()
-	why := "the client certificate has no " + string(o.PeerCertAsUsername)
-	if c.info.PeerCert == nil {
-		why = "no verified client certificate in the TLS handshake or the PROXY protocol header"
-	}
 	c.l.e.log.Error("client refused: peer_cert_as_username is set, but no certificate or password verifies the username",
-		"reason", why, "listener", o.Protocol+":"+o.Name, "clientid", c.clientID(), "peer", c.info.Peer,
+		"reason", c.explainMissingName(), "listener", o.Protocol+":"+o.Name, "clientid", c.clientID(), "peer", c.info.Peer,
 		loglimit.Key, suppressed)
 }
 

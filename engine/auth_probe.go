@@ -47,7 +47,7 @@ type ProbeResult struct {
 // ProbeLogin runs the steps of a real login on a listener. It creates no session, calls no hook, and changes no counter. It ignores
 // whether the engine accepts clients at the moment. It may block until ctx is done.
 func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
-	// The steps below mirror handleConnect and admit, and use the same checks. A new check there belongs here too.
+	// The steps below mirror beginLogin and admit, and use the same checks. A new check there belongs here too.
 	c := l.imaginaryConn(p.Conn)
 	hs := &handshake{connect: packet.Connect{
 		Version: packet.V5, CleanStart: true, ClientID: p.ClientID,
@@ -61,6 +61,10 @@ func ProbeLogin(ctx context.Context, l *Listener, p Probe) (out ProbeResult) {
 		return out
 	}
 	hs.fillRequest(c)
+	if c.lacksAltName(hs) {
+		hs.why = c.explainMissingName()
+		return refuse("limits", packet.NotAuthorized)
+	}
 	if code := c.checkConnect(hs, c.zone.load()); code != packet.Success {
 		return refuse("limits", code)
 	}

@@ -82,6 +82,10 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 	hs := &handshake{}
 	p := &hs.connect
 	body, c.bridge = cutBridge(body)
+	hold := b.e.loginHold.Load()
+	if hold != nil { // the packet has to outlast the read buffer
+		body = bytes.Clone(body)
+	}
 	p.Lenient = c.zone.load().Lenient
 	err := p.Decode(0, flags, body)
 	p.MaximumPacketSize = min(p.MaximumPacketSize, math.MaxInt32) // no packet is that large, and an int may have 32 bits
@@ -89,7 +93,6 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 	if p.Version == 0 && bytes.HasPrefix(body, []byte("\x00\x04MQTT")) { // protocol level 0
 		c.version = packet.V311
 	}
-	z := c.zone.load()
 	if err != nil {
 		// MQTT 5 gets a CONNACK with the reason. MQTT 3.x gets one only for an unsupported protocol level
 		// [MQTT-3.1.4-1] [MQTT-3.1.2-2].
@@ -108,11 +111,24 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 		return c.admit(b, hs, Decision{})
 	}
 	c.traceIn(b, packet.TypeConnect, 0, packet.Success)
+	if hold != nil {
+		return c.awaitRelease(hs, *hold)
+	}
+	return c.beginLogin(b, hs)
+}
+
+// beginLogin runs the checks that precede the authentication of a client, and starts it.
+func (c *Conn) beginLogin(b *Batch, hs *handshake) Next {
+	p, z := &hs.connect, c.zone.load()
 	if b.e.draining.Load() {
 		return c.refuse(b, packet.UseAnotherServer)
 	}
 	if code := c.l.refusalCode(); code != packet.Success {
 		return c.refuse(b, code)
+	}
+	if c.lacksAltName(hs) {
+		hs.why = c.explainMissingName()
+		return c.refuseMissingCertName(b)
 	}
 	if code := c.checkConnect(hs, z); code != packet.Success {
 		return c.refuse(b, code)
@@ -208,12 +224,11 @@ func (hs *handshake) fillRequest(c *Conn) {
 	if name != "" && use == PeerCertCommonName && o.UseFirstCommonName && c.info.PeerCert.DER != "" {
 		name = c.info.PeerCert.FirstCommonName
 	}
-	if name != "" {
-		hs.req.Username, hs.req.HasUsername, hs.certName = name, true, true
-	} else {
-		hs.certNameMissing = o.PeerCertAsUsername != PeerCertNone
-		hs.sharedLogin = p.Username != "" && p.Username == o.SharedUsername
+	if hs.certName = name != ""; hs.certName {
+		hs.req.Username, hs.req.HasUsername = name, true
 	}
+	hs.certNameMissing = !hs.certName && o.PeerCertAsUsername != PeerCertNone
+	hs.sharedLogin = !hs.certName && p.Username != "" && p.Username == o.SharedUsername
 }
 
 // checkConnect gives a client the ID and the attributes that bans and authenticators see. It also checks the limits of the listener's zone z ahead of

@@ -169,17 +169,18 @@ type Engine struct {
 	scheduler                        periodic.Scheduler
 	mayRest                          func() bool // see Options.MayRest
 	closing                          atomic.Bool
-	halted                           atomic.Bool   // see Halt
-	isRestoring                      atomic.Bool   // see SetRestoring
-	stopped                          chan struct{} // closed by Halt
-	replicated                       atomic.Bool   // see SetReplicated
-	quorumLost                       bool          // only Advance uses it
-	guest                            *guest        // nil unless the engine is a guest
-	draining                         atomic.Bool   // see Drain
-	shutdownAnnounced                atomic.Bool   // see AnnounceShutdown
-	refusesPersistent                atomic.Bool   // see RefusePersistent
-	isTiebreaker                     bool          // see Options.Tiebreaker
-	refusal                          atomic.Uint32 // see RefuseClients
+	halted                           atomic.Bool                   // see Halt
+	isRestoring                      atomic.Bool                   // see SetRestoring
+	stopped                          chan struct{}                 // closed by Halt
+	replicated                       atomic.Bool                   // see SetReplicated
+	quorumLost                       bool                          // only Advance uses it
+	guest                            *guest                        // nil unless the engine is a guest
+	draining                         atomic.Bool                   // see Drain
+	shutdownAnnounced                atomic.Bool                   // see AnnounceShutdown
+	refusesPersistent                atomic.Bool                   // see RefusePersistent
+	isTiebreaker                     bool                          // see Options.Tiebreaker
+	refusal                          atomic.Uint32                 // see RefuseClients
+	loginHold                        atomic.Pointer[chan struct{}] // see HoldLogins; closed when the hold ends
 	overflows                        monitor.Overflows
 	windowBackoffs                   inflight.Backoffs
 	failureLogs                      failureLogs

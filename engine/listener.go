@@ -14,6 +14,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/tokenbucket"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/certname"
 )
 
 // Errors returned by Listener.Accept.
@@ -33,6 +34,11 @@ const (
 	PeerCertSubject    PeerCertUse = "dn"
 	PeerCertRFC2253    PeerCertUse = "rfc2253" // the subject as OpenSSL prints it with -nameopt RFC2253
 	PeerCertWhole      PeerCertUse = "crt"     // the whole certificate in DER encoding, which is not valid text
+
+	// These select the only subject alternative name of a kind. A client whose certificate has none, or several different ones, is refused.
+	PeerCertDNSName PeerCertUse = certname.KindDNS
+	PeerCertURI     PeerCertUse = certname.KindURI
+	PeerCertEmail   PeerCertUse = certname.KindEmail
 )
 
 // ListenerOptions configures a Listener.
@@ -181,7 +187,7 @@ func (l *Listener) set(o ListenerOptions) error {
 	case o.MaxConnections < 0 || o.MaxConnRate < 0 || o.ByteLimit.Rate < 0 || o.ByteLimit.Burst < 0 || o.MessageLimit.Rate < 0 || o.MessageLimit.Burst < 0:
 		return fmt.Errorf("listener %s %s: %w: limits must not be negative", o.Protocol, o.Name, ErrBadSetting)
 	case !o.PeerCertAsUsername.valid():
-		return fmt.Errorf("listener %s %s: %w: PeerCertAsUsername must be cn, dn, rfc2253, crt or empty, not %q",
+		return fmt.Errorf("listener %s %s: %w: PeerCertAsUsername must be cn, dn, rfc2253, crt, san_dns, san_uri, san_email or empty, not %q",
 			o.Protocol, o.Name, ErrBadSetting, o.PeerCertAsUsername)
 	case strings.ContainsAny(o.Mountpoint, "+#\x00"):
 		return fmt.Errorf("listener %s %s: %w: mountpoint must not contain +, # or NUL", o.Protocol, o.Name, ErrBadSetting)
@@ -404,6 +410,9 @@ type ConnInfo struct {
 	Proxied   bool // the connection had a PROXY or forwarding header, trusted or not
 	CrossSite bool // a page from another host has opened the WebSocket
 	Paced     bool // Listener.Pace has already counted the connection against MaxConnRate
+	// ProxyEndsTLS means that the load balancer has terminated the client's TLS. ProxySawCert means that it has verified a certificate of
+	// the client, even if it has forwarded nothing for PeerCert.
+	ProxyEndsTLS, ProxySawCert bool
 
 	// The remaining fields are for gateways.
 

@@ -115,7 +115,7 @@ func (z *Zone) initialAttributes(hs *handshake) *Attributes {
 		return "", false
 	}}
 	if cert := hs.req.PeerCert; cert != nil {
-		c.HasCertificate, c.CommonName, c.Subject = true, cert.CommonName, cert.Subject
+		c.HasCertificate, c.CommonName, c.Subject, c.AltNames = true, cert.CommonName, cert.Subject, cert.AltNames
 	}
 	return NewAttributes(z.attributes.Evaluate(&c))
 }

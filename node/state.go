@@ -158,6 +158,8 @@ func (n *Node) enforceState() {
 			code = packet.ServerUnavailable
 		}
 		n.engine.RefuseClients(code)
+		// The client of a single node has no other node to try. After an import has failed, waiting would not help.
+		n.engine.HoldLogins(s.Cause == gate.Unmigrated && errors.Is(s.Reason, errImporting) && (n.cluster == nil || n.meta.IsAlone()))
 		signal(changed)
 	})
 	n.background.Go(func() {

@@ -30,6 +30,9 @@ const (
 	proxySSLCert = 0x28 // sub-TLV: the certificate in DER format
 )
 
+// proxyCertFlags are the flags of proxySSL for a client certificate, in this connection or in the TLS session that it resumes.
+const proxyCertFlags = 0x02 | 0x04
+
 var proxyV2Sign = []byte("\r\n\r\n\x00\r\nQUIT\n")
 
 // A proxyHeader is a load balancer's description of a connection that it forwards.
@@ -39,6 +42,8 @@ type proxyHeader struct {
 	local    bool
 	src, dst netip.AddrPort
 	cert     *engine.PeerCert // the client certificate that the load balancer verified, or nil
+	endsTLS  bool             // see engine.ConnInfo.ProxyEndsTLS
+	sawCert  bool             // see engine.ConnInfo.ProxySawCert
 }
 
 // applyTo copies the addresses and the certificate from h to info.
@@ -47,7 +52,7 @@ func (h *proxyHeader) applyTo(info *engine.ConnInfo) {
 		info.Peer, info.Local = h.src, h.dst
 	}
 	info.PeerCert = h.cert
-	info.Proxied = true
+	info.Proxied, info.ProxyEndsTLS, info.ProxySawCert = true, h.endsTLS, h.sawCert
 }
 
 // parseProxy parses a PROXY protocol header, version 1 or 2, at the start of p. used is its length, or 0 while the
@@ -139,23 +144,23 @@ func parseProxyV2(p []byte) (h proxyHeader, used int, err error) {
 		h.src = netip.AddrPortFrom(netip.AddrFrom16([16]byte(body[0:16])).Unmap(), binary.BigEndian.Uint16(body[32:]))
 		h.dst = netip.AddrPortFrom(netip.AddrFrom16([16]byte(body[16:32])).Unmap(), binary.BigEndian.Uint16(body[34:]))
 	}
-	h.cert = proxyCert(body[size:])
+	ssl := tlvOf(body[size:], proxySSL)
+	h.endsTLS = len(ssl) >= 5 && ssl[0] != 0
+	if isVerified := len(ssl) >= 5 && binary.BigEndian.Uint32(ssl[1:]) == 0; isVerified {
+		h.cert, h.sawCert = proxyCert(ssl[5:]), ssl[0]&proxyCertFlags != 0
+	}
 	return h, used, nil
 }
 
-// proxyCert returns the client certificate described in the TLVs, or nil unless the load balancer verified it. Most
+// proxyCert returns the client certificate described in the sub-TLVs of proxySSL, or nil. Most
 // load balancers send only the common name, which then also serves as the distinguished name, as in EMQ.
 func proxyCert(tlvs []byte) *engine.PeerCert {
-	ssl := tlvOf(tlvs, proxySSL)
-	if len(ssl) < 5 || binary.BigEndian.Uint32(ssl[1:]) != 0 {
-		return nil
-	}
-	if der := tlvOf(ssl[5:], proxySSLCert); der != nil {
+	if der := tlvOf(tlvs, proxySSLCert); der != nil {
 		if cert, err := x509.ParseCertificate(der); err == nil {
 			return peerCertOf(cert)
 		}
 	}
-	if name := tlvOf(ssl[5:], proxySSLName); len(name) > 0 && packet.ValidString(name) {
+	if name := tlvOf(tlvs, proxySSLName); len(name) > 0 && packet.ValidString(name) {
 		return &engine.PeerCert{CommonName: string(name), Subject: string(name)}
 	}
 	return nil

@@ -51,8 +51,8 @@ type TLS struct {
 	Ciphers []string
 	// NoTickets disables session resumption.
 	NoTickets bool
-	// MaxRecordSize limits the plaintext bytes in each record of application data. 0 means the 16 KiB of TLS. A client
-	// that announces a lower limit gets that limit.
+	// MaxRecordSize limits the plaintext bytes in each record of application data, and the size of session tickets. 0 means
+	// the 16 KiB of TLS. A client that announces a lower limit gets that limit.
 	MaxRecordSize int
 }
 
@@ -174,6 +174,7 @@ func (o TLS) Config() (*tls.Config, error) {
 	if pending {
 		o.createOnDemand(cfg)
 	}
+	o.adaptToClients(cfg)
 	if o.ACME != nil {
 		o.answerChallenges(cfg)
 	}
@@ -303,6 +304,9 @@ func (c *certificates) recordPeerCert(info *engine.ConnInfo, cs tls.ConnectionSt
 	if info.PeerCert == nil && len(cs.VerifiedChains) > 0 {
 		info.PeerCert = peerCertOf(cs.VerifiedChains[0][0])
 		info.PeerCert.Trust = certfile.NewTrust(cs.VerifiedChains[0], func() *x509.CertPool { return c.config().ClientCAs })
+		if info.ProxyEndsTLS { // the certificate is the load balancer's, whose names must not identify its clients
+			info.PeerCert.AltNames = certname.AltNames{}
+		}
 	}
 }
 
@@ -310,5 +314,5 @@ func (c *certificates) recordPeerCert(info *engine.ConnInfo, cs tls.ConnectionSt
 func peerCertOf(c *x509.Certificate) *engine.PeerCert {
 	subject := certname.Parse(c.Raw)
 	first, last := subject.CommonNames()
-	return &engine.PeerCert{CommonName: last, FirstCommonName: first, Subject: subject.DN(), DER: string(c.Raw)}
+	return &engine.PeerCert{CommonName: last, FirstCommonName: first, Subject: subject.DN(), AltNames: certname.ParseAltNames(c.Raw), DER: string(c.Raw)}
 }

@@ -37,9 +37,6 @@ func (o TLS) answerChallenges(cfg *tls.Config) {
 				return &tls.Config{Certificates: []tls.Certificate{*c}, NextProtos: protocols, SessionTicketsDisabled: true}, nil
 			}
 		}
-		if next == nil {
-			return nil, nil // selects cfg itself
-		}
 		return next(h)
 	}
 }

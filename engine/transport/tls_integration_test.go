@@ -34,3 +34,19 @@ func TestMaxFragmentLengthOfOpenSSL(t *testing.T) {
 		}
 	})
 }
+
+func TestTicketFitsTheLimitThatOpenSSLAnnounces(t *testing.T) {
+	k := newKeys(t)
+	caFile, device := largeDevice(t)
+	cert, key := device.Write(t, t.TempDir())
+	each(t, func(t *testing.T, d *transport.Driver) {
+		l := open(t, d, transport.ListenOptions{Address: "127.0.0.1:0", TLS: &transport.TLS{CertFile: k.cert, KeyFile: k.key, CAFile: caFile, RequireCert: true}})
+		serveMirror(t, l)
+		for limit, want := range map[string]bool{"2048": false, "4096": true} {
+			out := testkit.Run(t, exec.Command(testkit.Program(t, "openssl"), "s_client", "-connect", l.Addr().String(), "-tls1_2", "-maxfraglen", limit, "-cert", cert, "-key", key))
+			if got := strings.Contains(out, "TLS session ticket:"); got != want {
+				t.Errorf("with a limit of %s: got a ticket = %v, want %v", limit, got, want)
+			}
+		}
+	})
+}

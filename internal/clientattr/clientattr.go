@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/certname"
 )
 
 // Client holds the values of the variables.
@@ -22,6 +24,7 @@ type Client struct {
 
 	HasCertificate      bool
 	CommonName, Subject string
+	AltNames            certname.AltNames
 	UserProperty        func(name string) (value string, ok bool)
 }
 
@@ -184,10 +187,15 @@ func variable(name string) (expression, error) {
 		get = func(c *Client) (string, bool) { return c.CommonName, c.HasCertificate }
 	case name == "dn":
 		get = func(c *Client) (string, bool) { return c.Subject, c.HasCertificate }
+	case certname.IsAltKind(name):
+		get = func(c *Client) (string, bool) {
+			value, _ := c.AltNames.Get(name)
+			return value, value != ""
+		}
 	case isProperty && property != "":
 		get = func(c *Client) (string, bool) { return c.UserProperty(property) }
 	default:
-		return nil, fmt.Errorf("unknown variable %.40s; use clientid, username, cn, dn or user_property.NAME", name)
+		return nil, fmt.Errorf("unknown variable %.40s; use clientid, username, cn, dn, san_dns, san_uri, san_email or user_property.NAME", name)
 	}
 	return func(c *Client) (any, error) {
 		if value, ok := get(c); ok {

@@ -1,6 +1,7 @@
 package clientattr
 
 import (
+	"maps"
 	"strings"
 	"testing"
 )
@@ -90,4 +91,20 @@ func FuzzParse(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestAlternativeNames(t *testing.T) {
+	all, err := Parse(`device = nth(1, regex_extract(san_uri, '^spiffe://example\.org/device/([^/]+)$')); host = concat('host-', san_dns)`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for uri, want := range map[string]map[string]string{
+		"spiffe://example.org/device/pump1": {"device": "pump1"}, "spiffe://example.com/device/pump1": {}, "spiffe://example.org/device/a/b": {}, "": {},
+	} {
+		c := device()
+		c.HasCertificate, c.CommonName, c.AltNames.URI = true, "pump1", uri
+		if got := all.Evaluate(c); !maps.Equal(got, want) {
+			t.Errorf("%q: got %v, want %v", uri, got, want)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package lwm2m
 
 import (
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/certname"
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
@@ -18,7 +19,8 @@ func readTenants(env plugins.Env) tenants {
 	cfg := env.Config
 	t := tenants{engine: env.Engine, plain: cfg.String("lwm2m.opts.tenant"), secure: cfg.String("lwm2m.dtls.tenant")}
 	use := engine.PeerCertUse(cfg.String("lwm2m.dtls.peer_cert_as_username"))
-	t.byIdentity = t.secure == "" && (use == engine.PeerCertCommonName || use == engine.PeerCertNone && cfg.Bool("lwm2m.dtls.peer_cert_login"))
+	t.byIdentity = t.secure == "" && (use == engine.PeerCertCommonName || certname.IsAltKind(string(use)) ||
+		use == engine.PeerCertNone && cfg.Bool("lwm2m.dtls.peer_cert_login"))
 	return t
 }
 

@@ -361,6 +361,7 @@ func (v *reader5) translateTLS(kind, theirs, key string, o object) (why string) 
 	o.skip("fail_if_no_peer_cert", "cacertfile", "enable_crl_check", "verify_peer_ext_key_usage", "keyfile", "password")
 	v.put(theirs+".ciphers", key+".ciphers", strings.Join(texts(o.list("ciphers")), ","))
 	v.put(theirs+".handshake_timeout", key+".handshake_timeout", duration5(o.text("handshake_timeout")))
+	v.put(theirs+".reuse_sessions", key+".reuse_sessions", o.text("reuse_sessions"))
 	v.put(theirs+".verify", key+".verify", o.text("verify"))
 	if verifies {
 		v.put(theirs+".fail_if_no_peer_cert", key+".fail_if_no_peer_cert", o.text("fail_if_no_peer_cert"))

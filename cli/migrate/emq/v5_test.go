@@ -156,6 +156,7 @@ func TestEMQX5Configuration(t *testing.T) {
 		"two of one kind":        {"authentication = " + tokens + ", listeners.tcp.default.authentication = [" + tokens + "]", "only one of this kind MISSING", []string{"listener.tcp.external=off"}},
 		"no CA":                  {"listeners.ssl.default.ssl_options.verify = verify_peer", "cacertfile cannot be migrated MISSING", []string{"listener.ssl.external=off"}},
 		"certificate as ID":      {"mqtt.peer_cert_as_clientid = cn", "peer_cert_as_clientid", []string{"listener.ssl.external=off", "listener.tcp.external=1883"}},
+		"no tickets":             {"listeners.ssl.default.ssl_options.reuse_sessions = false", "", []string{"listener.ssl.external.reuse_sessions=false"}},
 		"bad address rule":       {`listeners.tcp.default.access_rules = ["deny 10.0"]`, "", []string{"listener.tcp.external.access.1=deny all"}},
 		"zone":                   {"mqtt.max_inflight = 7, zones.z.mqtt.upgrade_qos = true, listeners.tcp.default.zone = z", "", []string{"zone.z.max_inflight=7", "zone.z.upgrade_qos=true"}},
 		"mountpoint":             {`listeners.tcp.default.mountpoint = "u/${username}/"`, "", []string{"listener.tcp.external.mountpoint=u/%u/", "mqtt.acl_include_mountpoint=off"}},

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
@@ -151,6 +152,28 @@ func TestSiteGrowsOutOfMosquitto(t *testing.T) {
 		got = append(got, string(m.Payload))
 	}
 	equal(t, "the queue", got, stages)
+}
+
+func TestFirstClientOfAMovedSiteGetsIn(t *testing.T) {
+	s := newSite(t)
+	s.write(files{"mosquitto.conf": "password_file passwd;persistence true;persistence_location .", "passwd": passwordLine("u", "secret")})
+	s.runMosquitto()
+	c := s.connect("c", "u")
+	c.subscribe(0, packet.Subscription{Filter: "t", QoS: 1})
+	c.leave()
+	testkit.Must(t, s.Stop())
+	for _, conf := range []string{"mosquitto.conf", ownConf} {
+		if conf == ownConf {
+			s.lacewing("config", "translate", "mosquitto.conf")
+		}
+		s.Process = testkit.Start(t, s.command("start", "-c", conf))
+		testkit.Must(t, s.Await(testkit.Listening(s.network, s.address)))
+		began := time.Now()
+		isAdmitted := s.login("first", "u", "secret") != nil
+		equal(t, conf+": the first client gets in, or has waited", isAdmitted || time.Since(began) >= 8*time.Second, true)
+		testkit.Must(t, second(s.Match(&s.Output, "(Lacewing started)")))
+		testkit.Must(t, s.Stop())
+	}
 }
 
 func TestLeavingWithoutTheUsersStops(t *testing.T) {

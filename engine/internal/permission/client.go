@@ -7,6 +7,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/certname"
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
@@ -82,6 +83,8 @@ type PeerCert struct {
 	FirstCommonName string // empty if a load balancer does not forward the certificate
 	Subject         string // distinguished name, or the common name if a load balancer forwards only that
 	DER             string // raw certificate; empty if a load balancer does not forward it
+	// AltNames is empty if a load balancer does not forward the certificate.
+	AltNames certname.AltNames
 	// Trust is set if the listener itself has verified the certificate.
 	Trust interface{ HasEnded(der string) bool }
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/authenticator"
+	"github.com/lacewing-mqtt/lacewing/internal/certname"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -49,6 +50,11 @@ var knownLogins = [][2]string{{"admin", "public"}, {"admin", "admin"}, {"guest",
 // arbitraryName returns a name that no account or rule has, so no external server can lock an account because of it.
 func arbitraryName() string { return "checklist" + strings.ToLower(rand.Text()[:12]) }
 
+// imagineCert returns a client certificate in which every kind of name is the given one.
+func imagineCert(name string) *engine.PeerCert {
+	return &engine.PeerCert{CommonName: name, Subject: "CN=" + name, DER: name, AltNames: certname.AltNames{DNS: name, URI: name, Email: name}}
+}
+
 // isSN reports whether the listener's devices send no credentials, so that the gateway logs in for all of them.
 func (l Listener) isSN() bool { return l.Info().Protocol == "mqtt:sn" }
 
@@ -59,8 +65,7 @@ func (l Listener) newProbe(username, password string) engine.Probe {
 		p.Conn.Peer = p.Conn.Local
 	}
 	if l.RequiresCert {
-		name := arbitraryName()
-		p.Conn.PeerCert = &engine.PeerCert{CommonName: name, Subject: "CN=" + name, DER: name}
+		p.Conn.PeerCert = imagineCert(arbitraryName())
 	}
 	return p
 }

@@ -64,7 +64,7 @@ func withNames(c engine.ClientInfo, name string) engine.ClientInfo {
 	prefix := c.Username[:len(c.Username)-len(c.OwnNames().Username)] // of its tenant
 	c.Username, c.ClientID = prefix+name, prefix+name
 	if c.PeerCert != nil {
-		c.PeerCert = &engine.PeerCert{CommonName: name, Subject: "CN=" + name, DER: name}
+		c.PeerCert = imagineCert(name)
 	}
 	return c
 }
@@ -80,7 +80,7 @@ func (k *Checker) pickStoredUsers(ctx context.Context, l Listener, table, tenant
 		p := l.newProbe(name, "")
 		p.ClientID, p.Assume = name, &engine.Decision{Result: engine.Allow, Superuser: rows[0].Superuser, Tenant: tenant}
 		if l.RequiresCert {
-			p.Conn.PeerCert = &engine.PeerCert{CommonName: name, Subject: "CN=" + name, DER: name}
+			p.Conn.PeerCert = imagineCert(name)
 		}
 		if r := engine.ProbeLogin(ctx, l.Listener, p); r.Code == packet.Success {
 			sample = append(sample, r.Client)

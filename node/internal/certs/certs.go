@@ -33,7 +33,7 @@ type Source struct {
 func (s Source) Resolve(key string, c config.TLS) (transport.TLS, error) {
 	t := transport.TLS{
 		Origin: key, CertFile: c.CertFile, KeyFile: c.KeyFile, CAFile: c.CAFile,
-		Verify: c.VerifyPeer, RequireCert: c.FailIfNoPeerCert, MaxRecordSize: c.MaxRecordSize, ACME: s.ACME,
+		Verify: c.VerifyPeer, RequireCert: c.FailIfNoPeerCert, MaxRecordSize: c.MaxRecordSize, NoTickets: c.NoTickets, ACME: s.ACME,
 	}
 	err := c.CheckClientCerts(key)
 	if err != nil {

@@ -61,6 +61,7 @@ type secureSocket struct {
 	plugins.PacketSocket
 	e           *Endpoint
 	keys        *keyFile // nil without psk_file
+	certName    string   // the value of peer_cert_as_username
 	timeout     time.Duration
 	maxSessions int // 0 means no limit
 	epoch       time.Time
@@ -84,7 +85,7 @@ type secureSocket struct {
 func listenSecure(e *Endpoint, env plugins.Env, at config.Socket) (s *secureSocket, err error) {
 	l, _ := env.Config.Socket(at)
 	s = &secureSocket{
-		e: e, timeout: l.TLS.HandshakeTimeout, maxSessions: l.MaxConnections, epoch: time.Now(),
+		e: e, certName: l.PeerCertAsUsername, timeout: l.TLS.HandshakeTimeout, maxSessions: l.MaxConnections, epoch: time.Now(),
 		unproven: overload.Slots{Limit: maxHandshakes}, proven: overload.Slots{Limit: maxHandshakes, Grace: handshakeGrace},
 		established: map[netip.AddrPort]*session{}, handshaking: map[netip.AddrPort]*session{}, byID: map[Token]*session{},
 	}

@@ -135,7 +135,7 @@ func (n *session) handshake(ctx context.Context) error {
 		der := state.PeerCertificates[0]
 		subject := certname.Parse(der)
 		_, name := subject.CommonNames()
-		n.cert = &engine.PeerCert{CommonName: name, Subject: subject.DN(), DER: string(der)}
+		n.cert = &engine.PeerCert{CommonName: name, Subject: subject.DN(), AltNames: certname.ParseAltNames(der), DER: string(der)}
 		return n.recordTrust(state.PeerCertificates)
 	}
 	return nil

@@ -91,12 +91,15 @@ func (p *Peer) Client() *Client {
 // Identity is what DTLS has authenticated about a peer. A peer may replace another only if their identities are equal.
 type Identity struct {
 	Secure bool
-	Name   string // the PSK identity or the certificate's common name; empty if there is neither
+	Name   string // the PSK identity or the certificate's common name, or the alternative name that the listener selects; may be empty
 }
 
 // Identity returns the peer's authenticated identity.
 func (p *Peer) Identity() Identity {
 	if cert := p.cert(); cert != nil {
+		if name, isSelected := cert.AltNames.Get(p.session.socket.certName); isSelected {
+			return Identity{true, name}
+		}
 		return Identity{true, cert.CommonName}
 	}
 	return Identity{Secure: p.session != nil}

@@ -5757,7 +5757,7 @@ components:
         node: {type: string}
         state: {$ref: '#/components/schemas/ConnectorState'}
         blocked: {type: boolean, description: 'Whether the remote system rejects queued messages, which the action `skip` would move to the dead letters.'}
-        address: {type: string, description: Absent if this node's configuration does not have the connector.}
+        address: {type: string, description: Absent if this node's configuration does not have the connector. A connected bridge with several addresses shows the one in use.}
         queue: {type: integer, description: Messages or events that are queued or not yet acknowledged.}
         queue_bytes: {type: integer, format: int64, description: 'Size of those messages or events, in bytes.'}
         oldest: {type: string, format: date-time, description: When the oldest queued message arrived.}
@@ -5771,7 +5771,7 @@ components:
         in: {type: number, format: double, description: Messages received per second.}
         error: {type: string, description: 'The most recent error, which may have been resolved since.'}
         error_at: {type: string, format: date-time}
-        proto_ver: {type: string, description: 'The protocol version that a bridge uses: `mqttv3`, `mqttv4` or `mqttv5`. Absent until a new bridge has chosen it.'}
+        proto_ver: {type: string, description: 'The protocol version that a bridge uses: `mqttv3`, `mqttv4` or `mqttv5`. With several addresses, it is the version of the latest one. Absent until a new bridge has chosen it.'}
         forwards: {type: array, items: {type: string}, description: Filters of the messages that a bridge forwards.}
         subscriptions: {type: array, items: {$ref: '#/components/schemas/BridgeSubscription'}}
 
@@ -5896,9 +5896,10 @@ components:
         earlier actions, so that the configuration applies. `skip` moves the messages that a remote MQTT broker keeps
         rejecting to the dead letters. For other sinks, it moves the first row on each node where the sink is stopped or
         fails. `end_session` stops a bridge, and ends its session at the remote broker; it fails if that broker cannot be
-        reached. The last five actions are only for bridges.
-      enum: [start, stop, purge, reset, skip, end_session, add_forward, del_forward, add_subscription, del_subscription]
-      x-enum-varnames: [ActionStart, ActionStop, ActionPurge, ActionReset, ActionSkip, ActionEndSession, ActionAddForward, ActionDelForward, ActionAddSubscription, ActionDelSubscription]
+        reached. `detect_version` makes a bridge without a fixed `proto_ver` reconnect, and find its protocol version again.
+        The last six actions are only for bridges.
+      enum: [start, stop, purge, reset, skip, end_session, detect_version, add_forward, del_forward, add_subscription, del_subscription]
+      x-enum-varnames: [ActionStart, ActionStop, ActionPurge, ActionReset, ActionSkip, ActionEndSession, ActionDetectVersion, ActionAddForward, ActionDelForward, ActionAddSubscription, ActionDelSubscription]
 
     ConnectorAction:
       type: object

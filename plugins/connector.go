@@ -78,11 +78,12 @@ type Action struct {
 // The verbs of actions.
 const (
 	Start           = "start"
-	Stop            = "stop"        // stops sending; messages are still queued
-	Purge           = "purge"       // drops the queued messages
-	Reset           = "reset"       // undoes all other actions, so that only the configuration applies
-	Skip            = "skip"        // moves the messages that a remote broker keeps rejecting to the dead letters
-	EndSession      = "end_session" // stops a bridge, and ends its session at the remote broker; see [Bridging.EndSession]
+	Stop            = "stop"           // stops sending; messages are still queued
+	Purge           = "purge"          // drops the queued messages
+	Reset           = "reset"          // undoes all other actions, so that only the configuration applies
+	Skip            = "skip"           // moves the messages that a remote broker keeps rejecting to the dead letters
+	EndSession      = "end_session"    // stops a bridge, and ends its session at the remote broker; see [Bridging.EndSession]
+	DetectVersion   = "detect_version" // makes a bridge reconnect, and find its protocol version again
 	AddForward      = "add_forward"
 	DelForward      = "del_forward"
 	AddSubscription = "add_subscription"

@@ -47,6 +47,7 @@ func (s *session) bridgesCommand() *cobra.Command {
 		act("stop <name>", "Stop a bridge and queue its messages", lacewing.ActionStop, "stopped; outgoing messages are queued"),
 		withAliases(act("delete-queued <name>", "Delete a bridge's queued messages on all nodes", lacewing.ActionPurge, "deleted the queued messages"), "purge"),
 		act("reset <name>", "Reset a bridge to its configuration", lacewing.ActionReset, "reset to its configuration"),
+		act("detect-version <name>", "Make a bridge find its protocol version again", lacewing.ActionDetectVersion, "reconnecting; bridges list shows the version"),
 		leaf("forwards <name>", "List the topic filters that a bridge forwards", s.bridgeForwards),
 		act("add-forward <name> <filter>", "Start forwarding a topic filter to the remote broker", lacewing.ActionAddForward, "added the forward"),
 		withAliases(act("delete-forward <name> <filter>", "Stop forwarding a topic filter", lacewing.ActionDelForward, "deleted the forward"), "del-forward"),
@@ -82,15 +83,22 @@ func (s *session) connectorsList(kind lacewing.ConnectorKind, short, empty strin
 		if err != nil {
 			return err
 		}
-		p := s.table(cmd, empty, "NAME", "NODE", "STATE", "ADDRESS", "QUEUE", "OUT/S", "IN/S", "DROPPED", "DEAD", "LATE", "SIZE", "AGE", "LAST ERROR")
+		columns := []string{"NAME", "NODE", "STATE", "ADDRESS", "QUEUE", "OUT/S", "IN/S", "DROPPED", "DEAD", "LATE", "SIZE", "AGE"}
+		if kind == lacewing.KindBridge {
+			columns = append(columns, "VERSION")
+		}
+		p := s.table(cmd, empty, append(columns, "LAST ERROR")...)
 		for _, c := range all {
 			var age *float64
 			if c.Oldest != nil {
 				age = new(max(time.Since(*c.Oldest), 0).Seconds())
 			}
-			err := p.row(c, c.Name, c.Node, connectorState(c.State), orDash(c.Address), c.Queue, decimal(&c.Out), decimal(&c.In), c.Dropped, *cmp.Or(c.DeadLetters, new(0)), c.Late,
-				bytesize.Format(c.QueueBytes), seconds(age), orDash(c.Error))
-			if err != nil {
+			cells := []any{c.Name, c.Node, connectorState(c.State), orDash(c.Address), c.Queue, decimal(&c.Out), decimal(&c.In), c.Dropped, *cmp.Or(c.DeadLetters, new(0)), c.Late,
+				bytesize.Format(c.QueueBytes), seconds(age)}
+			if kind == lacewing.KindBridge {
+				cells = append(cells, orDash(c.ProtoVer))
+			}
+			if err := p.row(c, append(cells, orDash(c.Error))...); err != nil {
 				return err
 			}
 		}

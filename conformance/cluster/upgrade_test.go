@@ -100,7 +100,9 @@ func unoptimized() (flags []string) {
 }
 
 // newFeatures are commands that need the unreleased feature level. Their arguments are separated by "|".
-var newFeatures []string
+var newFeatures = []string{
+	"bridges|add|standby|address=127.0.0.1:1,127.0.0.1:2|start_type=manual",
+}
 
 // TestUpgrade upgrades a secured cluster from the last release, with the offline devices of two tenants, a schema in a file and a sink
 // with a backlog. The devices have broadcasts on disk, and one node has inherited its access settings.

@@ -98,12 +98,16 @@ func TestHandshakesGoOn(t *testing.T) {
 		t.Helper()
 		here = connect(t, b.Address(), "here", "down")
 		far.Accept(packet.V311, packet.Connack{SessionPresent: present})
+		if present { // a broker continues its handshakes at once
+			repeated := bridgetest.Message("down", "in", 2, 7)
+			repeated.Dup = true
+			far.MustSend(repeated)
+		}
 		far.Grant(2)
 	}
 	restart := func() {
 		b.Stop()
-		far = bridgetest.NewRemote(t)
-		b.Restart("bridge.far.address=" + far.Address)
+		b.Restart()
 	}
 	resume(false)
 	here.Say("up", 2, "out")
@@ -114,8 +118,12 @@ func TestHandshakesGoOn(t *testing.T) {
 
 	restart()
 	resume(true)
-	if m := far.Want("out"); m.PacketID != id || !m.Dup {
-		t.Errorf("got %+v, want a repetition of %d", m, id)
+	for range 2 { // in any order
+		p, err := far.Next(testkit.Timeout)
+		testkit.Must(t, err)
+		if m, ok := p.(*packet.Publish); ok && (m.PacketID != id || !m.Dup) || !ok && p.Type() != packet.TypePubrec {
+			t.Fatalf("got %+v, want a repetition of %d and a PUBREC", p, id)
+		}
 	}
 	far.Ack(packet.TypePubrec, id)
 	far.WantAck(packet.TypePubrel, id)

@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,8 +21,9 @@ type reaction struct {
 
 // strictBroker is a remote broker that reacts to each message as its judge says.
 type strictBroker struct {
-	t       testing.TB
-	address string
+	hasSession atomic.Bool
+	t          testing.TB
+	address    string
 
 	mu       sync.Mutex
 	judge    func(*packet.Publish) reaction
@@ -53,7 +55,7 @@ func (s *strictBroker) serve(c *testclient.Conn) {
 		var answer packet.Packet
 		switch p := p.(type) {
 		case *packet.Connect:
-			answer = &packet.Connack{SessionPresent: true}
+			answer = &packet.Connack{SessionPresent: s.hasSession.Swap(true)}
 		case *packet.Pingreq:
 			answer = new(packet.Pingresp)
 		case *packet.Ack:

@@ -23,3 +23,8 @@ const (
 )
 
 // The level from which nodes support each feature that Min lacks follows here, as one constant for each feature.
+const (
+	// BridgeSessions adds the records of a bridge's remote sessions, several addresses, shared_session, session_expiry and the
+	// action detect_version.
+	BridgeSessions = 20
+)

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,7 +34,6 @@ type bridge struct {
 	client   atomic.Pointer[client] // nil unless the bridge runs on this node
 
 	session session   // owned by the client while one exists
-	lastID  string    // the client ID of that session; owned likewise
 	offline *settings // those that decide what is dropped during the current outage, or nil; owned likewise
 	note    note
 
@@ -44,6 +44,7 @@ type bridge struct {
 	settings      *settings // nil if this node's configuration does not define the bridge
 	definition    string    // the stored record from which settings was read, if any
 	deletion      string    // see outbox.Destination; read together with definition
+	lastRestore   string    // the stored restoreRecord at the last reconciliation
 	restored      bool      // the outbox still has the filters it had before the node started
 	ranHere       bool      // the bridge may have run here, so messages queued here can be overtaken
 	forwarding    []string
@@ -207,9 +208,10 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 		b.setForwards(nil)
 	}
 
-	if !here || !p.started || p.stopped {
+	if !here || !p.started || p.stopped || records[restoreKey] != b.lastRestore {
 		b.disconnect()
 	}
+	b.lastRestore = records[restoreKey]
 	if b.client.Load() == nil {
 		b.dropWithoutClient(synced && o.Stopped)
 	}
@@ -219,6 +221,7 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	}
 	if p.elsewhere {
 		b.session = session{}
+		b.note.setLostHandshakes(false)
 		b.handOver(l)
 		return
 	}
@@ -241,8 +244,8 @@ func (b *bridge) declareDestination(p plan, synced bool) {
 	switch {
 	case p.abandoned:
 		b.queue.Abandon()
-		if b.note.version() == "" { // the next bridge of this name is a new one
-			b.note.setVersion(noVersion)
+		if b.note.readHistory().Version == "" { // the next bridge of this name is a new one
+			b.note.setHistory(history{Version: noVersion})
 		}
 	case b.settings != nil:
 		b.queue.SendTo(outbox.Destination{Digest: b.settings.Destination, Deletion: b.deletion})
@@ -273,7 +276,7 @@ func plainFilters(filters []string) (plain []string) {
 // purge drops the queued messages and returns their number.
 func (b *bridge) purge() int {
 	b.disconnect()
-	b.session.unreleased = true
+	b.note.setLostHandshakes(true)
 	n := b.queue.Purge()
 	if o := b.adoptedOutbox(); o != nil {
 		n += o.Purge()
@@ -297,7 +300,7 @@ func (b *bridge) skipFirst() error {
 	if err := b.queue.DeadLetter(b.queue.Outbox, first, errors.New("skipped by an operator"), b.env.Config); err != nil {
 		return err
 	}
-	b.session.unreleased = true // the remote broker may have recorded its packet identifier
+	b.note.setLostHandshakes(true) // the remote broker may have recorded its packet identifier
 	b.queue.Delete(seq)
 	return nil
 }
@@ -351,6 +354,7 @@ func (b *bridge) describe(cfg *config.Config) plugins.Connector {
 	switch c := b.client.Load(); {
 	case c != nil:
 		d.State, d.Blocked = b.queue.State(c.state()), c.isBlocked()
+		d.Address = cmp.Or(c.connectedTo(), address)
 	case !p.known:
 		d.State = plugins.StateRemoved
 	case p.stopped || !p.started:

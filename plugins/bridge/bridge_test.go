@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -105,10 +106,10 @@ func TestDefaultsSuitASlowLink(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s := readSettings(cfg, "old").newAttempt(packet.V311, concessions{}); s.retry != 0 || s.limits.inflight != 20 {
+	if s := readSettings(cfg, "old").newAttempt(target{}, packet.V311, concessions{}); s.retry != 0 || s.limits.inflight != 20 {
 		t.Errorf("MQTT 3: resends after %v, with a window of %d", s.retry, s.limits.inflight)
 	}
-	if s := readSettings(cfg, "new").newAttempt(0, concessions{}); s.limits.inflight != 256 || s.receiveMaximum != 20 {
+	if s := readSettings(cfg, "new").newAttempt(target{}, 0, concessions{}); s.limits.inflight != 256 || s.receiveMaximum != 20 {
 		t.Errorf("MQTT 5: the windows are %d out and %d in", s.limits.inflight, s.receiveMaximum)
 	}
 }
@@ -132,4 +133,60 @@ func FuzzParseQoSLimit(f *testing.F) {
 			t.Errorf("%q gives %+v", text, l)
 		}
 	})
+}
+
+func TestSplitAddresses(t *testing.T) {
+	for list, want := range map[string][]string{
+		"a:1, b,mqtts://c":                    {"a:1", "b", "mqtts://c"},
+		"wss://a/mqtt?k=1,2,wss://b/m,n, c:1": {"wss://a/mqtt?k=1,2", "wss://b/m,n", "c:1"},
+		"mqtt://ann:hush,hush@a":              {"mqtt://ann:hush,hush@a"},
+	} {
+		if got := splitAddresses(list); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", list, got, want)
+		}
+		if masked := MaskAddress(list); strings.Contains(masked, "hush") || strings.Contains(masked, "k=") {
+			t.Errorf("%s is shown as %s", list, masked)
+		}
+	}
+}
+
+func TestReverseMapping(t *testing.T) {
+	for name, c := range map[string]struct {
+		all                    mappings
+		forwards, remote, want string
+	}{
+		"mountpoint":       {mappings{{mount: "site/1/"}}, "up/#", "site/1/up/r", "up/r"},
+		"outside":          {mappings{{mount: "site/1/"}}, "#", "other/r", ""},
+		"not forwarded":    {mappings{{mount: "site/1/"}}, "up/#", "site/1/r", ""},
+		"already arrives":  {mappings{{strip: "out/"}}, "#", "r", ""},
+		"stripped prefix":  {mappings{{strip: "out/"}}, "out/#", "r", "out/r"},
+		"two local topics": {mappings{{strip: "out/", mount: "s/"}}, "#", "s/r", ""},
+		"mapping":          {mappings{{"a/#", "a/", "x/"}, {mount: "y/"}}, "#", "x/r", "a/r"},
+		"shadowed":         {mappings{{"a/#", "a/", "x/"}, {mount: "y/"}}, "#", "y/a/r", ""},
+	} {
+		if got, _ := c.all.reverse(c.remote, []string{c.forwards}); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestBothSignaturesAreRecognized(t *testing.T) {
+	r, p := &relay{origin: "0123456789abcdef"}, &packet.Publish{Payload: []byte("a")}
+	for _, value := range []string{r.signature(p), "0123456789abcdefe8b7be43"} {
+		properties := packet.Properties(nil).AddUser(originProperty, value)
+		request, response := &packet.Publish{Payload: p.Payload, Properties: properties}, &packet.Publish{Payload: []byte("b"), Properties: properties}
+		if other := (&relay{origin: "fedcba9876543210"}); !r.isOwn(request) || r.isOwn(response) || other.isOwn(request) {
+			t.Errorf("%s does not identify the cluster and the payload", value)
+		}
+	}
+}
+
+func TestWaitingUsesUpTheExpiry(t *testing.T) {
+	m := outgoing{Publish: &packet.Publish{HasExpiry: true, Expiry: 7200}, expiresAt: time.Now().Add(time.Hour)}
+	if m.updateExpiry() || m.Expiry > 3600 || m.Expiry == 0 {
+		t.Errorf("got an interval of %d after one of two hours", m.Expiry)
+	}
+	if m.expiresAt = time.Now(); !m.updateExpiry() {
+		t.Error("the message does not expire")
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"time"
 
@@ -22,16 +21,15 @@ const (
 	initialBackoff  = time.Second
 	triagePause     = 20 * time.Millisecond  // before the connection that follows a rejected message
 	resumePause     = 100 * time.Millisecond // before the connection that follows one that was delivering messages
-	releaseBatch    = 512                    // PUBREL packets sent before waiting for the remote broker
 )
 
 // session is what this node knows about the bridge's session at the remote broker. It outlives a connection.
 type session struct {
+	clientID    string
 	subscribed  map[string]int // confirmed filters, with the requested QoS or the constant unsubscribed
 	echoes      echoes
 	duplicates  duplicateFilter
 	unpublished map[uint16]bool // incoming QoS 2 messages that were not published locally, until their PUBREL
-	unreleased  bool            // the remote broker may await PUBREL packets that this node's outbox will never send
 }
 
 // client keeps a bridge connected to its remote broker, and reconnects with exponential backoff.
@@ -43,28 +41,31 @@ type client struct {
 	skip        chan chan error // asks the relay to move the suspects to the dead letters
 
 	// Owned by the client's goroutine.
-	outbox   *engine.Outbox // the bridge's own, or that of an adopted journal
-	mode     modeChoice
-	conceded concessions // for the next attempt
-	repeatAt time.Time   // when the state is published again at the remote broker; zero once that has passed
-	triage   triage
-	cuts     map[string]subscriptionCuts
-	loops    loopDetector
-	pace     pace
-	holds    []*hold
-	unsent   []outgoing // QoS 0 messages that the last connection has left
+	outbox          *engine.Outbox // the bridge's own, or that of an adopted journal
+	mode            modeChoice
+	round           round
+	repeatAt        time.Time // when the state is published again at the remote broker; zero once that has passed
+	triage          triage
+	cuts            map[string]subscriptionCuts
+	loops           loopDetector
+	pace            pace
+	holds           []*hold
+	unsent          []outgoing // QoS 0 messages that the last connection has left
+	releaseFailures int        // see maxReleaseFailures
+	isExpiryLogged  bool       // the warning that MQTT 3 has no session expiry
 	// On the last connection, the remote broker has accepted a message, and has left one unanswered.
 	delivered, interrupted bool
 
 	mu        sync.Mutex // guards the fields below
 	up        bool
-	lastErr   error // why the bridge is disconnected
-	refused   error // a subscription that the remote broker refused on this connection
-	stalled   error // why the bridge holds rejected messages
-	overQuota error // why the remote broker has accepted nothing for a while
-	heldUp    error // why the messages of a topic are set aside
-	echoing   error // why the remote broker sends the bridge's own messages back
-	blocked   bool  // several messages in a row were rejected
+	address   string // of the last accepted CONNECT, without secrets
+	lastErr   error  // why the bridge is disconnected
+	refused   error  // a subscription that the remote broker refused on this connection
+	stalled   error  // why the bridge holds rejected messages
+	overQuota error  // why the remote broker has accepted nothing for a while
+	heldUp    error  // why the messages of a topic are set aside
+	echoing   error  // why the remote broker sends the bridge's own messages back
+	blocked   bool   // several messages in a row were rejected
 }
 
 func startClient(b *bridge) *client {
@@ -172,6 +173,7 @@ func (c *client) run(ctx context.Context) {
 			continue
 		}
 		c.triage.interrupt()
+		c.round = round{}
 		if c.state() == plugins.StateRunning && time.Since(began) > backoff+initialBackoff {
 			backoff = 0
 		}
@@ -185,15 +187,14 @@ func (c *client) run(ctx context.Context) {
 	}
 }
 
-// connect runs one connection until it ends. A nil result asks for an immediate reconnect.
+// connect makes one attempt, and runs its connection until it ends. A nil result asks for an immediate reconnect.
 func (c *client) connect(ctx context.Context) error {
-	conceded := c.conceded
-	c.conceded = concessions{}
+	t := c.settings.targets[c.round.index]
 	dialCtx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
-	conn, err := c.settings.dial(dialCtx, c.env.Dialer)
+	conn, err := c.settings.dial(dialCtx, c.env.Dialer, t.address)
 	if err != nil {
-		return err
+		return c.round.fail(c.settings.newAttempt(t, 0, c.round.conceded), err, false)
 	}
 	defer conn.Close()
 	unwatch := context.AfterFunc(ctx, func() { conn.Close() })
@@ -207,55 +208,77 @@ func (c *client) connect(ctx context.Context) error {
 	} else if o != c.outbox {
 		c.outbox, c.triage = o, triage{}
 	}
-	s := c.settings.newAttempt(c.recordedVersion(c.settings), conceded)
-	remote := newRemoteConn(conn, c.env.Engine, s)
-	id := s.id(c.env.Store, c.identity)
-	if c.lastID != "" && c.lastID != id { // what the node knows is about another session
-		c.session = session{unreleased: true}
-	}
-	c.lastID = id
-	ack, err := s.handshake(remote, id, s.clean, s.will())
-	if next, retry := s.concede(err); retry {
-		c.conceded = next
-		return nil
-	}
+	book := c.readBook(c.settings, seen)
+	a := c.settings.newAttempt(t, versions[book.find(t).Version], c.round.conceded)
+	remote, id := newRemoteConn(conn, c.env.Engine, a), a.id(c.env.Store, c.identity)
+	ack, err := a.handshake(remote, id, a.clean, a.will())
 	if err != nil {
-		return err
+		if _, refused := errors.AsType[refusal](err); !refused { // the CONNECT may have begun a new session
+			c.session.subscribed = nil
+		}
+		return c.round.fail(a, err, true)
 	}
 	c.endOutage()
-	resumed := ack.SessionPresent || s.version == packet.V31 && !s.clean // MQTT 3.1 has no Session Present flag
-	renews := resumed && s.version != packet.V5 && c.subscribedWithFlag() != s.flagged
-	if c.doubtsFallback(conceded.flag, renews) {
+	r := newRelay(c, remote, a, ack)
+	r.book, r.record, r.inCluster, r.restoredAt = book, book.find(t), !l.Since.IsZero(), readRestore(seen).At
+	if r.record == (sessionRecord{}) { // the address may be a new name of the same broker
+		r.record.Flagged = c.historyFor(l).Flagged
+	}
+	if err := r.enterSession(ctx, id, l.Inherited); err != nil {
+		return err
+	}
+	if !a.isGuess() {
+		r.recordVersion(a)
+	}
+	if err := r.saveRecord(ctx); err != nil {
+		return err
+	}
+	c.note.setLostHandshakes(false)
+	if a.isGuess() {
+		c.round.conceded = concessions{v5Failures: a.conceded.v5Failures}
+		_ = remote.Send(new(packet.Disconnect)) // the next attempt follows in any case
+		return nil
+	}
+	c.noteAccepted(a)
+	r.renewing = r.resumed && r.record.Flagged == r.remoteEchoes()
+	if c.doubtsFallback(a.conceded.flag, r.renewing) {
 		return remote.Send(new(packet.Disconnect))
 	}
-	if !resumed {
-		c.session = session{}
-	} else if !ack.SessionPresent || s.resendRetained || renews {
+	if !ack.SessionPresent || a.resendRetained || r.renewing || r.record.NeedsRetained {
 		c.session.subscribed = nil
 	}
-	if !resumed || l.Inherited {
-		c.outbox.ForgetReleases()
-	}
-	r := newRelay(c, remote, s.limits, ack, resumed)
-	r.flagged, r.renewing, r.inCluster = s.flagged, renews, !l.Since.IsZero()
-	release := resumed && (l.Inherited || c.session.unreleased) && r.limits.qos == 2 && (len(c.plan.Load().Forwards) > 0 || c.unleased)
-	if release {
-		if err := releaseAll(remote); err != nil {
-			return fmt.Errorf("complete open QoS 2 handshakes (set %s.max_qos = 1 if the remote broker does not support QoS 2): %w", s.key, err)
-		}
-	}
-	c.session.unreleased = false
-	if l.Inherited {
-		l.Inherited = false
-		if err := c.writeLease(ctx, seen, l); err != nil {
-			return err
-		}
-	}
-	c.recordVersion(s)
-	if release || !unwatch() { // releaseAll discards incoming messages; the next connection receives them again
+	r.doubtsSession = r.resumed && c.session.subscribed == nil && !r.adopted && c.outbox.Info().Releases > 0
+	if !unwatch() {
 		return nil
 	}
 	return r.run(ctx)
+}
+
+// noteAccepted ends the round. A reconnect without a pause stays with its address.
+func (c *client) noteAccepted(a attempt) {
+	address := redactAddress(a.target.address)
+	if err := c.round.earlier; err != nil {
+		c.queue.Failed(err)
+		c.log.Warn("bridge connected to another address", "address", address, "err", a.config.Hide(err.Error()))
+	}
+	if a.sessionExpiry.Set && a.version != packet.V5 && !c.isExpiryLogged {
+		c.isExpiryLogged = true
+		c.log.Warn("bridge cannot request its session expiry with MQTT 3", "key", c.keyName("session_expiry"))
+	}
+	c.round = round{index: c.round.index}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.address = address
+}
+
+// connectedTo returns the address in use, or "".
+func (c *client) connectedTo() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.up {
+		return ""
+	}
+	return c.address
 }
 
 // handshake sends CONNECT and reads the CONNACK. will may be nil.
@@ -266,45 +289,14 @@ func (a attempt) handshake(conn *remoteConn, clientID string, clean bool, will *
 		Username: a.username, HasUsername: a.username != "" || a.password != "" && a.version != packet.V5,
 		Password: []byte(a.password.Reveal()), HasPassword: a.password != "", ReceiveMaximum: a.receiveMaximum,
 	}
-	if !clean {
+	if hello.SessionExpiry = a.sessionExpiry.Value; !clean && !a.sessionExpiry.Set {
 		hello.SessionExpiry = packet.SessionNeverExpires
 	}
 	ack, err := conn.Connect(hello)
-	switch refused, ok := errors.AsType[*mqttclient.RefusedError](err); {
-	case err == nil:
-		return ack, nil
-	case !ok:
+	if refused, ok := errors.AsType[*mqttclient.RefusedError](err); ok {
+		return nil, refusal{refused}
+	} else if err != nil {
 		return nil, fmt.Errorf("no CONNACK from the remote broker (check proto_ver, bridge_mode and ssl): %w", err)
-	case refused.Code == packet.UnsupportedProtocolVersion:
-		return nil, fmt.Errorf("the remote broker refused the connection (check proto_ver and bridge_mode): %w", refused.Code)
-	default:
-		return nil, fmt.Errorf("the remote broker refused the connection: %w", refused.Code)
 	}
-}
-
-// releaseAll sends PUBREL for every packet identifier. Otherwise the remote broker would treat a new message that
-// reuses an unreleased identifier as a duplicate, and drop it [MQTT-4.3.3-10].
-func releaseAll(conn *remoteConn) error {
-	var batch []byte
-	for id := 1; id <= math.MaxUint16; id++ {
-		batch = packet.AppendAck(batch, conn.Version(), packet.TypePubrel, uint16(id), packet.Success)
-		if id%releaseBatch != 0 && id != math.MaxUint16 {
-			continue
-		}
-		batch = new(packet.Pingreq).Append(batch, conn.Version())
-		if err := conn.SendEncoded(batch); err != nil {
-			return err
-		}
-		for batch = batch[:0]; ; {
-			if err := conn.SetReadDeadline(time.Now().Add(responseTimeout)); err != nil {
-				return err
-			}
-			if p, err := conn.next(); err != nil {
-				return err
-			} else if p.Type() == packet.TypePingresp {
-				break
-			}
-		}
-	}
-	return conn.Send(new(packet.Disconnect))
+	return ack, nil
 }

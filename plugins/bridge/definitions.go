@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -63,8 +64,12 @@ func parseSettings(base *config.Config, bridge string, values map[string]string)
 		s.protocol = autoVersion
 		delete(stored, "proto_ver")
 	}
-	_, _, err = s.endpoint()
-	return s, stored, err
+	for _, t := range s.targets {
+		if _, _, err := s.endpoint(t.address); err != nil {
+			return nil, nil, err
+		}
+	}
+	return s, stored, nil
 }
 
 // Check validates the keys of a bridge, which are given without "bridge.NAME.". It reads no file and does not connect.
@@ -136,7 +141,7 @@ func (p *plugin) parseRequest(bridge string, values map[string]string) (*setting
 		}
 	}
 	values = maps.Clone(values)
-	same := current.address != "" && strings.TrimSpace(values["address"]) == maskAddress(current.address)
+	same := current.address != "" && strings.TrimSpace(values["address"]) == MaskAddress(current.address)
 	if same {
 		values["address"] = current.address
 	}
@@ -157,12 +162,16 @@ func (p *plugin) parseRequest(bridge string, values map[string]string) (*setting
 
 // PutBridge implements plugins.Bridging.
 func (p *plugin) PutBridge(ctx context.Context, bridge string, values map[string]string) error {
-	_, stored, err := p.parseRequest(bridge, values)
+	s, stored, err := p.parseRequest(bridge, values)
 	switch {
 	case err != nil:
 		return err
 	case bridge == "test":
 		return fmt.Errorf("%w: the name test is reserved", plugins.ErrBadConfig)
+	case len(s.targets) > 1, stored["shared_session"] != "", stored["session_expiry"] != "":
+		if err := p.env.Store.RequireLevel(ctx, featurelevel.BridgeSessions); err != nil {
+			return err
+		}
 	}
 	return outbox.Write(ctx, p.env.Store, definitionPrefix+bridge, stored)
 }
@@ -184,61 +193,83 @@ func (p *plugin) TestBridge(ctx context.Context, bridge string, values map[strin
 	if err != nil {
 		return nil, err
 	}
-	var recorded packet.Version
+	var book sessionBook
 	for _, b := range *p.list.Load() {
 		if b.name == bridge {
-			recorded = b.recordedVersion(s)
+			book = b.readBook(s, outbox.Read(p.env.Store))
 		}
 	}
-	return s.test(ctx, p.env, bridge, recorded)
+	return s.test(ctx, p.env, bridge, book)
 }
 
 // EndSession implements plugins.Bridging.
 func (p *plugin) EndSession(ctx context.Context, bridge string) error {
 	for _, b := range *p.list.Load() {
 		if s := b.plan.Load().settings; b.name == bridge && s != nil {
-			_, err := s.connectOnce(ctx, p.env, s.id(p.env.Store, bridge), b.recordedVersion(s))
+			ack, err := s.connectToEach(ctx, p.env, s.id(p.env.Store, bridge), b.readBook(s, outbox.Read(p.env.Store)))
+			if ack != nil && s.hasOneSession() {
+				return nil
+			}
 			return err
 		}
 	}
 	return plugins.ErrNoConnector
 }
 
-// connectOnce connects to the remote broker with a clean start and disconnects, which leaves no session for the client ID.
-func (s *settings) connectOnce(ctx context.Context, env plugins.Env, clientID string, recorded packet.Version) (*packet.Connack, error) {
-	ctx, cancel := context.WithTimeout(ctx, testTimeout)
+// connectToEach calls connectOnce for each address. It returns the first CONNACK, if any, and the failures.
+func (s *settings) connectToEach(ctx context.Context, env plugins.Env, clientID string, book sessionBook) (first *packet.Connack, failures error) {
+	timeout := max(testTimeout/time.Duration(len(s.targets)), 2*time.Second).Round(time.Second)
+	var texts []string
+	for _, t := range s.targets {
+		one := *s
+		one.targets, one.sessionExpiry = []target{t}, packet.Optional[uint32]{}
+		ack, err := one.connectOnce(ctx, env, clientID, versions[book.find(t).Version], timeout)
+		if err != nil && len(s.targets) > 1 {
+			err = fmt.Errorf("%s: %w", redactAddress(t.address), err)
+		}
+		if first = cmp.Or(first, ack); err != nil {
+			texts = append(texts, err.Error())
+		}
+	}
+	if len(texts) > 0 {
+		failures = errors.New(s.config.Hide(strings.Join(texts, "; ")))
+	}
+	return first, failures
+}
+
+// connectOnce connects to the only address with a clean start and disconnects, which leaves no session for the client ID.
+func (s *settings) connectOnce(ctx context.Context, env plugins.Env, clientID string, recorded packet.Version, timeout time.Duration) (ack *packet.Connack, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	connect := func(a attempt) (ack *packet.Connack, next concessions, retry bool, err error) {
-		conn, err := s.dial(ctx, env.Dialer)
+	var r round
+	connect := func(a attempt) error {
+		conn, err := s.dial(ctx, env.Dialer, a.target.address)
 		if err != nil {
-			return nil, next, false, err
+			return r.fail(a, err, false)
 		}
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
 		remote := newRemoteConn(conn, env.Engine, a)
-		if ack, err = a.handshake(remote, clientID, true, nil); err == nil {
-			_ = remote.Send(new(packet.Disconnect)) // the CONNACK was all that mattered
+		if ack, err = a.handshake(remote, clientID, true, nil); err != nil {
+			return r.fail(a, err, ctx.Err() == nil)
 		}
-		next, retry = a.concede(err)
-		return ack, next, retry, err
+		_ = remote.Send(new(packet.Disconnect)) // the CONNACK was all that mattered
+		return nil
 	}
-	ack, next, retry, err := connect(s.newAttempt(recorded, concessions{}))
-	for retry && ctx.Err() == nil {
-		ack, next, retry, err = connect(s.newAttempt(recorded, next))
+	for ack == nil && err == nil {
+		err = connect(s.newAttempt(s.targets[0], recorded, r.conceded))
 	}
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return nil, fmt.Errorf("no answer from the remote broker within %v", testTimeout)
-	case err != nil:
-		return nil, errors.New(s.config.Hide(err.Error()))
+	if _, refused := errors.AsType[refusal](err); err != nil && !refused && ctx.Err() != nil {
+		return nil, fmt.Errorf("no answer from the remote broker within %v", timeout)
 	}
-	return ack, nil
+	return ack, err
 }
 
-// test connects to the remote broker with a client ID of its own, and returns the limits that the broker announces.
-func (s *settings) test(ctx context.Context, env plugins.Env, identity string, recorded packet.Version) (notes []string, err error) {
-	ack, err := s.connectOnce(ctx, env, s.id(env.Store, identity)+"-test", recorded)
-	if err != nil {
+// test connects to the remote broker with a client ID of its own, and returns the limits that the broker announces. One address that
+// accepts the connection is enough.
+func (s *settings) test(ctx context.Context, env plugins.Env, identity string, book sessionBook) (notes []string, err error) {
+	ack, err := s.connectToEach(ctx, env, s.id(env.Store, identity)+"-test", book)
+	if ack == nil {
 		return nil, err
 	}
 	note := func(applies bool, format string, args ...any) {
@@ -246,6 +277,7 @@ func (s *settings) test(ctx context.Context, env plugins.Env, identity string, r
 			notes = append(notes, fmt.Sprintf(format, args...))
 		}
 	}
+	note(err != nil, "Not all addresses work: %v.", err)
 	note(ack.MaximumQoS.Set, "The highest QoS is %d.", ack.MaximumQoS.Value)
 	note(ack.RetainUnavailable, "Retained messages are not supported.")
 	note(ack.MaximumPacketSize > 0, "The largest packet has %d bytes.", ack.MaximumPacketSize)

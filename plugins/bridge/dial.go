@@ -14,7 +14,6 @@ import (
 
 	"github.com/gorilla/websocket"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -24,25 +23,10 @@ import (
 // tlsNames lists the TLS versions in order, starting with tls.VersionTLS10.
 var tlsNames = []string{"tlsv1", "tlsv1.1", "tlsv1.2", "tlsv1.3"}
 
-// redactAddress removes the credentials and the query string, which may contain secrets.
-func redactAddress(address string) string {
-	address, _, _ = strings.Cut(address, "?")
-	return address[strings.LastIndexByte(address, '@')+1:]
-}
-
-// maskAddress is like redactAddress, but shows where something was removed.
-func maskAddress(address string) string {
-	masked := redactAddress(address)
-	if masked != address {
-		masked += "?" + config.Stars
-	}
-	return masked
-}
-
 // dial opens the network connection to the remote broker. An invalid address or certificate is reported here and not at
 // node startup, because EMQ's configuration files contain example bridges that never connect.
-func (s *settings) dial(ctx context.Context, dialer plugins.Dialer) (net.Conn, error) {
-	u, secure, err := s.endpoint()
+func (s *settings) dial(ctx context.Context, dialer plugins.Dialer, address string) (net.Conn, error) {
+	u, secure, err := s.endpoint(address)
 	if err != nil {
 		return nil, err
 	}
@@ -65,9 +49,8 @@ func (s *settings) dial(ctx context.Context, dialer plugins.Dialer) (net.Conn, e
 	return mqttclient.Dial(ctx, host, tlsConfig, responseTimeout)
 }
 
-// endpoint parses the address of the remote broker, and reports whether the connection uses TLS.
-func (s *settings) endpoint() (u *url.URL, secure bool, err error) {
-	address := s.address
+// endpoint parses an address of the remote broker, and reports whether the connection uses TLS.
+func (s *settings) endpoint(address string) (u *url.URL, secure bool, err error) {
 	if !strings.Contains(address, "://") {
 		address, secure = "mqtt://"+address, s.config.Bool(s.key+".ssl")
 	}

@@ -39,7 +39,7 @@ func (o ForwarderOptions) Check(cfg *config.Config) error {
 func (o ForwarderOptions) Test(ctx context.Context, env plugins.Env) error {
 	s, err := o.settings(env.Config)
 	if err == nil {
-		_, err = s.test(ctx, env, o.identity(env), 0)
+		_, err = s.test(ctx, env, o.identity(env), sessionBook{})
 	}
 	return err
 }
@@ -78,7 +78,7 @@ func StartForwarder(env plugins.Env, q *outbox.Queue, o ForwarderOptions) (*Forw
 		name: o.Name, title: "sink " + o.Name, identity: o.identity(env), unleased: true, keyName: o.KeyName,
 		env: env, log: env.Logger.With("sink", o.Name), queue: q, settings: s,
 	}
-	b.session.unreleased = o.Purged
+	b.note.setLostHandshakes(o.Purged)
 	b.plan.Store(&plan{})
 	b.client.Store(startClient(b))
 	return &Forwarder{b}, nil

@@ -48,11 +48,6 @@ func Inherit(ctx context.Context, store *raftstore.Store, original raftstore.Vie
 	if cluster == identity(original, "cluster") {
 		return "", nil
 	}
-	if _, leased := records[leasePrefix+name]; !leased && (resume || fixedID != "") { // a lease that changes hands gets this flag anyway
-		if err := outbox.Write(ctx, store, leasePrefix+name, lease{Inherited: true}); err != nil {
-			return "", err
-		}
-	}
 	switch {
 	case resume:
 		return "", outbox.Write(ctx, store, inheritedPrefix+name, inheritedID{defaultClientID(original, name), cluster})

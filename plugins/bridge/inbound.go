@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -27,9 +26,14 @@ func (r *relay) receive(p *packet.Publish) error {
 	}
 	name := r.settings.inMappings.rename(p.Topic)
 	r.checkEcho(p)
+	r.receivedAt = r.now
 	r.replays.remoteBacklog = r.replays.remoteBacklog || r.replays.until.IsZero()
 	switch rejection := r.env.Engine.CheckContent(name, p); {
 	case r.session.duplicates.isDuplicate(p), p.QoS == 2 && r.session.unpublished[p.PacketID]:
+	case isExpiredRepeat(p):
+		if p.QoS < 2 || !r.outbox.AwaitsRelease(p.PacketID) { // otherwise it was published in time
+			r.queue.Discarded.Add(1)
+		}
 	case r.isOwn(p), r.isReplay(name, p), r.session.echoes.consume(p):
 	case r.settings.isNotification(name), r.settings.notifiesRemote && r.settings.isNotification(string(p.Topic)):
 	case !matches(r.plan.Load().subscriptions, p.Topic):
@@ -41,15 +45,17 @@ func (r *relay) receive(p *packet.Publish) error {
 	case rejection != nil:
 		r.queue.Drop(1, fmt.Errorf("rejected a message on %.200q: %w", p.Topic, rejection))
 	case r.adopted && p.QoS == 0:
+		r.mapResponseTopic(p)
 		r.publishOnHost(name, p)
 	default:
 		if r.remoteEchoes() && len(p.Payload) == 0 && r.env.Engine.RetainedOf(name) != nil {
 			p.Retain = true // the remote broker cleared the retain flag [MQTT-3.3.1-9]
 		}
-		if p.Retain && r.isSuperseded(name, p) {
+		if p.Retain && (r.keepsLocalValue(name) || r.isSuperseded(name, p)) {
 			p.Retain = false
 			r.replays.superseded = with(r.replays.superseded, name, messageHash(p))
 		}
+		r.mapResponseTopic(p)
 		p.Topic, p.SubscriptionIDs = []byte(name), nil
 		r.toLocal = append(r.toLocal, p)
 		r.queue.Received.Add(1)
@@ -60,6 +66,15 @@ func (r *relay) receive(p *packet.Publish) error {
 	}
 	r.ackUnpublished(p)
 	return nil
+}
+
+// mapResponseTopic gives a request the local topic from which a reply reaches its response topic at the remote broker.
+func (r *relay) mapResponseTopic(p *packet.Publish) {
+	if remote := p.Properties.ResponseTopic(); remote != nil {
+		if local, found := r.settings.outMappings.reverse(string(remote), r.plan.Load().Forwards); found {
+			p.Properties = p.Properties.WithResponseTopic(local)
+		}
+	}
 }
 
 // ackUnpublished acknowledges a message that is not published locally. The acknowledgement keeps its place in the order
@@ -128,7 +143,7 @@ type replays struct {
 // would overwrite a newer one.
 func (r *relay) isReplay(name string, p *packet.Publish) bool {
 	x := &r.replays
-	if r.requested == nil && r.now.After(x.until) {
+	if r.requested == nil && r.now.After(x.until) && !r.record.NeedsRetained {
 		x.seen, x.superseded = nil, nil
 		return false
 	}
@@ -153,8 +168,7 @@ func (r *relay) isReplay(name string, p *packet.Publish) bool {
 func (r *relay) wasQueued(name string, local *engine.Message) bool {
 	oldest := r.replays.backlog
 	inBacklog := !oldest.IsZero() && !local.At.Before(oldest) && (!r.resumed || !local.At.After(r.env.Engine.ClusterTime(r.began)))
-	return inBacklog && local.From != r.queue.ClientID() &&
-		slices.ContainsFunc(r.plan.Load().Forwards, func(f string) bool { return topic.Match(plainFilter(f), name) })
+	return inBacklog && local.From != r.queue.ClientID() && isForwarded(r.plan.Load().Forwards, name)
 }
 
 // isSuperseded reports whether a queued local message replaces the retained message p at the remote broker. If the node retained p, the

@@ -36,10 +36,7 @@ type lease struct {
 	// Inherited means that the session at the remote broker may still have open QoS 2 handshakes from the previous
 	// node.
 	Inherited bool `json:"inherited,omitempty"`
-	// Flagged means that the subscriptions at the remote broker were made with the bridge flag.
-	Flagged bool `json:"flagged,omitempty"`
-	// Version is the protocol version that the remote broker has accepted.
-	Version versionRecord `json:"version,omitempty"`
+	history
 }
 
 // updateLease acquires, updates or releases the lease as this node's plan requires, and returns the resulting lease. A
@@ -79,15 +76,14 @@ func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan
 	case mine:
 		next.queueSettings, next.Home = p.queueSettings, home
 		next.Leaving, next.Flush = b.planDeparture(l, records)
-		if next.equal(l.queueSettings) && next.Leaving == l.Leaving && next.Flush == l.Flush && next.Home == l.Home {
+		if next.queueSettings.equal(l.queueSettings) && next.Leaving == l.Leaving && next.Flush == l.Flush && next.Home == l.Home {
 			return l
 		}
 	case p.started && running && !exists: // a single node has become a cluster
-		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now()), Flagged: b.note.isFlagged()}
-		next.Version = b.versionFor(l)
+		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now()), history: b.historyFor(l)}
 	case p.started && !draining && slices.Contains(up, self) && free(claimDelay):
 		next = lease{queueSettings: p.queueSettings, Node: self, Home: home, Since: b.env.Engine.ClusterTime(time.Now()), Inherited: true}
-		next.InOrder, next.Flagged, next.Version = l.isFlushed(), l.Flagged, b.versionFor(l)
+		next.InOrder, next.history = l.isFlushed(), b.historyFor(l)
 	case exists && !p.started && free(abandonedAfter) &&
 		!slices.ContainsFunc(members, func(m raftstore.Member) bool { return m.ID == l.Node }):
 		next = lease{}
@@ -147,18 +143,6 @@ func (b *bridge) writeLease(ctx context.Context, seen outbox.Records, next lease
 		return nil
 	})
 	return outbox.Write(ctx, b.env.Store, key, next)
-}
-
-// amendLease changes the lease if this node holds it. After a failure, the next connection repeats the change.
-func (b *bridge) amendLease(change func(*lease) (changed bool)) {
-	var l lease
-	seen := outbox.Read(b.env.Store)
-	if !seen.Get(leasePrefix+b.name, &l) || l.Node != b.env.Store.NodeID() || !change(&l) {
-		return
-	}
-	if err := b.writeLease(context.Background(), seen, l); err != nil {
-		b.log.Debug("bridge lease write failed", "err", err)
-	}
 }
 
 // confirmLease checks with the leader that this node still holds the lease. A partitioned node must not take the

@@ -1,10 +1,13 @@
 package bridge
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"hash/crc32"
 	"hash/maphash"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -16,10 +19,23 @@ import (
 // originProperty is the user property by which a cluster recognizes messages that it forwarded earlier.
 const originProperty = "lacewing-origin"
 
-// signature returns the value of originProperty for p. It includes a payload checksum, because a response may copy the
+// signatureSize is the length of the value of originProperty, which encodes 72 bits.
+const signatureSize = 12
+
+// signature returns the value of originProperty for p. The hash includes the payload, because a response may copy the
 // properties of its request and must not be mistaken for it.
 func (r *relay) signature(p *packet.Publish) string {
-	return r.origin + strconv.FormatUint(uint64(crc32.ChecksumIEEE(p.Payload)), 16)
+	var sum [sha256.Size]byte
+	h := sha256.New()
+	h.Write([]byte(r.origin))
+	h.Write(p.Payload)
+	return base64.RawURLEncoding.EncodeToString(h.Sum(sum[:0])[:signatureSize*6/8])
+}
+
+// isOldSignature reports whether value is what release 0.13.0 wrote for p. A queued or retained message can have it for any time.
+func (r *relay) isOldSignature(value []byte, p *packet.Publish) bool {
+	checksum, ours := strings.CutPrefix(string(value), r.origin)
+	return ours && checksum == strconv.FormatUint(uint64(crc32.ChecksumIEEE(p.Payload)), 16)
 }
 
 func (r *relay) sign(p *packet.Publish) {
@@ -38,7 +54,7 @@ func (r *relay) isOwn(p *packet.Publish) bool {
 		if own == "" {
 			own = r.signature(p)
 		}
-		if string(value) == own {
+		if string(value) == own || len(value) > signatureSize && r.isOldSignature(value, p) {
 			return true
 		}
 	}

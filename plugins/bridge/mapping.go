@@ -67,6 +67,28 @@ func (all mappings) rename(name []byte) string {
 	return m.mount + strings.TrimPrefix(string(name), m.strip)
 }
 
+// reverse returns the only forwarded topic that is renamed to remote. found is false if there is none or several, or if remote itself is one.
+func (all mappings) reverse(remote string, forwards []string) (local string, found bool) {
+	var sources []string
+	for _, m := range all {
+		rest, ok := strings.CutPrefix(remote, m.mount)
+		for _, name := range []string{m.strip + rest, rest} { // a topic need not have the prefix that is stripped
+			if ok && topic.ValidName(name) && len(name) <= packet.MaxString && isForwarded(forwards, name) &&
+				all.rename([]byte(name)) == remote && !slices.Contains(sources, name) {
+				sources = append(sources, name)
+			}
+		}
+	}
+	if len(sources) != 1 || sources[0] == remote {
+		return "", false
+	}
+	return sources[0], true
+}
+
+func isForwarded(forwards []string, name string) bool {
+	return slices.ContainsFunc(forwards, func(f string) bool { return topic.Match(plainFilter(f), name) })
+}
+
 // qosLimit is the highest QoS of the outgoing messages that match a filter.
 type qosLimit struct {
 	filter string

@@ -1,12 +1,12 @@
 package bridge
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/plugins"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
 
 // This file decides whether an MQTT 3 connection has the bridge flag, and keeps the subscriptions at the remote broker in that mode.
@@ -32,29 +32,12 @@ func (c *client) doubtsFallback(isFallback, renews bool) bool {
 	return false
 }
 
-// subscribedWithFlag reports whether the subscriptions of the remote session were made on a connection with the flag. That is recorded in
-// the lease, or with the filters on a single node, which has no lease.
-func (b *bridge) subscribedWithFlag() bool {
-	if b.unleased {
-		return false
-	}
-	var l lease
-	if outbox.Read(b.env.Store).Get(leasePrefix+b.name, &l) {
-		return l.Flagged
-	}
-	return b.note.isFlagged()
-}
-
 // recordMode records that all subscriptions have the mode of this connection.
 func (r *relay) recordMode() {
-	if r.renewing = false; len(r.wanted) == 0 {
-		return
+	if r.renewing = false; len(r.wanted) > 0 && r.record.Flagged == r.remoteEchoes() {
+		r.record.Flagged = !r.remoteEchoes()
+		r.saveProgress(context.Background())
 	}
-	r.note.setFlagged(r.flagged)
-	r.amendLease(func(l *lease) (changed bool) {
-		changed, l.Flagged = l.Flagged != r.flagged, r.flagged
-		return changed
-	})
 }
 
 // A remote broker echoes despite the flag if echoEvidence of the first echoSample messages that match a subscription come back.

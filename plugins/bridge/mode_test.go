@@ -19,11 +19,13 @@ func TestBridgeFlagFallback(t *testing.T) {
 			t.Fatalf("got %+v, want the flag to be %t", hello, flagged)
 		}
 	}
-	resume := func(renews bool) {
+	resume := func(renews, isInDoubt bool) {
 		t.Helper()
 		far.MustSend(&packet.Connack{SessionPresent: true})
 		if renews {
 			far.MustSend(&packet.Unsuback{PacketID: bridgetest.Next[*packet.Unsubscribe](far).PacketID})
+		}
+		if renews || isInDoubt {
 			far.Grant(1)
 		}
 		far.Ack(packet.TypePubrel, 9)
@@ -42,14 +44,14 @@ func TestBridgeFlagFallback(t *testing.T) {
 	attempt(true)
 	far.Close()
 	attempt(false)
-	resume(false)
+	resume(false, true) // the unanswered CONNECT may have begun a new session
 
 	attempt(true)
 	far.MustSend(&packet.Connack{Code: packet.ServerUnavailable})
 	attempt(true)
-	resume(true)
+	resume(true, false)
 	attempt(true)
-	resume(false)
+	resume(false, false)
 
 	// The subscription is renewed without the flag only after a second failure.
 	attempt(true)
@@ -60,7 +62,7 @@ func TestBridgeFlagFallback(t *testing.T) {
 	attempt(true)
 	far.Close()
 	attempt(false)
-	resume(true)
+	resume(true, false)
 }
 
 func TestEchoesDespiteTheFlagAreReported(t *testing.T) {

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"sync"
@@ -11,33 +12,41 @@ import (
 // maxRememberedSize limits the size of the remembered filters, in bytes.
 const maxRememberedSize = 32 << 10
 
-// note is the state of a bridge that is persisted with its outbox.
+// note is the state of a bridge that is persisted with its outbox. The note of a sink has no outbox, and stays in memory.
 type note struct {
 	mu     sync.Mutex
 	outbox *engine.Outbox
 	// filters are those that the bridge may have subscribed to, so that a filter that is removed from the configuration while the node is
 	// down is also removed at the remote broker.
-	filters  []string
-	size     int
-	flagged  bool // see bridge.subscribedWithFlag; the text then begins with a separator
-	accepted versionRecord
-	emptied  bool // the outbox has no message from release 0.12.0
+	filters []string
+	size    int
+	history history // if it is flagged, the text begins with a separator
+	// lostHandshakes means that messages have been deleted whose PUBREL the remote broker may await.
+	lostHandshakes bool
+	emptied        bool // the outbox has no message from release 0.12.0
 }
 
 // The text of a note is a list of filters and of fields, which are not valid filters.
 const (
 	noteSeparator = "\x00" // cannot occur in a filter
 	versionField  = "#version="
+	sessionsField = "#sessions="
+	lostField     = "#lost"
 	emptiedField  = "#emptied"
 )
 
 // load reads the note of o. isNew says that the outbox has just been created, and so is not from release 0.12.0.
 func (x *note) load(o *engine.Outbox, isNew bool) {
-	x.outbox, x.flagged = o, strings.HasPrefix(o.Note(), noteSeparator)
+	x.outbox, x.history.Flagged = o, strings.HasPrefix(o.Note(), noteSeparator)
 	for entry := range strings.SplitSeq(o.Note(), noteSeparator) {
 		switch record, isVersion := strings.CutPrefix(entry, versionField); {
 		case isVersion:
-			x.accepted = versionRecord(record)
+			x.history.Version = versionRecord(record)
+		case strings.HasPrefix(entry, sessionsField):
+			x.history.Sessions = new(sessionBook)
+			_ = json.Unmarshal([]byte(entry[len(sessionsField):]), x.history.Sessions) // a session without a record counts as inherited
+		case entry == lostField:
+			x.lostHandshakes = true
 		case entry == emptiedField:
 			x.emptied = true
 		case entry != "":
@@ -45,21 +54,31 @@ func (x *note) load(o *engine.Outbox, isNew bool) {
 		}
 	}
 	if isNew {
-		x.setVersion(noVersion)
+		x.setHistory(history{Version: noVersion})
 	}
 }
 
 // save persists x. mu is held.
 func (x *note) save() {
+	if x.outbox == nil {
+		return
+	}
 	entries := slices.Clone(x.filters)
-	if x.accepted != "" {
-		entries = append(entries, versionField+string(x.accepted))
+	if x.history.Version != "" {
+		entries = append(entries, versionField+string(x.history.Version))
+	}
+	if x.history.Sessions != nil {
+		book, _ := json.Marshal(x.history.Sessions) // it has only plain fields
+		entries = append(entries, sessionsField+string(book))
+	}
+	if x.lostHandshakes {
+		entries = append(entries, lostField)
 	}
 	if x.emptied {
 		entries = append(entries, emptiedField)
 	}
 	text := strings.Join(entries, noteSeparator)
-	if x.flagged {
+	if x.history.Flagged {
 		text = noteSeparator + text
 	}
 	x.outbox.SetNote(text)
@@ -76,32 +95,33 @@ func (x *note) hasOldBacklog() bool {
 	return !x.emptied
 }
 
-func (x *note) version() versionRecord {
+func (x *note) readHistory() history {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.accepted
+	return x.history
 }
 
-func (x *note) setVersion(record versionRecord) {
+func (x *note) setHistory(h history) (changed bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.accepted != record {
-		x.accepted = record
+	if changed = !x.history.equal(h); changed {
+		x.history = h
 		x.save()
 	}
+	return changed
 }
 
-func (x *note) isFlagged() bool {
+func (x *note) hasLostHandshakes() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.flagged
+	return x.lostHandshakes
 }
 
-func (x *note) setFlagged(flagged bool) {
+func (x *note) setLostHandshakes(lost bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.flagged != flagged {
-		x.flagged = flagged
+	if x.lostHandshakes != lost {
+		x.lostHandshakes = lost
 		x.save()
 	}
 }

@@ -60,7 +60,9 @@ func (b *bridge) discardQueued(s *settings) {
 		switch {
 		case o == nil:
 		case s.dropOffline == dropAll:
-			b.session.unreleased = b.session.unreleased || o.Info().Open > 0
+			if o.Info().Open > 0 {
+				b.note.setLostHandshakes(true)
+			}
 			b.queue.Discarded.Add(int64(o.Purge()))
 		default:
 			b.queue.Discarded.Add(int64(o.Discard(s.dropsOffline)))

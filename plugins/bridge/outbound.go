@@ -20,6 +20,8 @@ type outgoing struct {
 	queuedQoS        packet.QoS // the QoS in the outbox
 	mayEcho          bool       // the remote broker would send it back to the local topic that it comes from
 	order            uint64     // counts the messages sent on this connection
+	alias            *alias     // that its acceptance proves, or nil
+	expiresAt        time.Time  // zero if it has no expiry interval
 	sentAt, resentAt time.Time
 }
 
@@ -58,7 +60,7 @@ type sentPing struct {
 
 // take prepares a message from the outbox for dispatch.
 func (r *relay) take(p *packet.Publish) error {
-	m, queued := outgoing{Publish: p, queuedQoS: p.QoS}, *p
+	m, queued := outgoing{Publish: p, queuedQoS: p.QoS, expiresAt: expiryOf(p)}, *p
 	r.taken++
 	if r.settings.isNotification(string(p.Topic)) { // a queued state would overwrite the current one
 		r.removeFromOutbox(m)
@@ -69,7 +71,12 @@ func (r *relay) take(p *packet.Publish) error {
 		r.removeFromOutbox(m)
 		return nil
 	}
-	if err := r.prepare(p); err != nil {
+	err := r.prepare(p)
+	if isExpiredRepeat(&queued) {
+		r.dropExpired(m)
+		return nil
+	}
+	if err != nil {
 		if m.queuedQoS > 0 {
 			return r.deadLetter(m, err, false)
 		}
@@ -118,6 +125,11 @@ func (r *relay) prepare(p *packet.Publish) error {
 
 // dispatch sends the messages that may be sent now.
 func (r *relay) dispatch() {
+	if r.isReleasing() {
+		r.paced = true
+		r.sendReleases()
+		return
+	}
 	t := &r.triage
 	for !r.alone && !r.loops.pausing() {
 		if r.paced = r.isBackedUp() || r.mustWait(); r.paced {
@@ -188,8 +200,13 @@ func (r *relay) sendWaitingQoS0() {
 }
 
 func (r *relay) transmit(m outgoing) {
+	if m.updateExpiry() {
+		r.alone = false
+		r.dropExpired(m)
+		return
+	}
 	r.expectEcho(m)
-	r.send(m.Publish)
+	m.alias = r.sendPublish(m.Publish)
 	r.charge()
 	if m.QoS == 0 {
 		r.lastQoS0 = r.now
@@ -235,6 +252,7 @@ func (r *relay) handleRemoteAck(a *packet.Ack) error {
 		delete(r.session.unpublished, id)
 		r.session.duplicates.release(id)
 		r.completing++
+		r.confirmSession()
 	case packet.TypePubcomp:
 		delete(r.releasing, id)
 		r.lastAck = r.now
@@ -275,6 +293,9 @@ func (r *relay) handleRemoteAck(a *packet.Ack) error {
 		r.removeFromOutbox(m)
 	}
 	r.queue.Sent.Add(1)
+	if m.alias != nil {
+		m.alias.isAccepted = true
+	}
 	r.delivered = true
 	r.accepted(m)
 	return nil
@@ -293,7 +314,7 @@ func (r *relay) retransmit() {
 	}
 	var due []outgoing
 	for _, m := range r.inflight {
-		if m.QoS == 1 && r.now.Sub(m.resentAt) >= r.settings.retry {
+		if m.QoS == 1 && r.now.Sub(m.resentAt) >= r.settings.retry && !m.updateExpiry() {
 			due = append(due, m)
 		}
 	}

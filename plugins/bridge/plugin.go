@@ -31,6 +31,7 @@ const (
 	overridePrefix   = "bridge/overrides/"
 	inheritedPrefix  = "bridge/inherited/"
 	definitionPrefix = "bridge/definition/"
+	restoreKey       = "bridge/restored"
 )
 
 const (
@@ -210,6 +211,8 @@ func (p *plugin) Steer(ctx context.Context, name string, a plugins.Action) error
 	case plugins.Purge:
 		b.log.Warn("bridge queue purged by an operator", "messages", b.purge())
 		return nil
+	case plugins.DetectVersion:
+		return b.forgetVersions(ctx)
 	case plugins.Skip:
 		if c := b.client.Load(); c != nil {
 			return c.skipSuspects(ctx)

@@ -35,6 +35,14 @@ type relay struct {
 	flagged   bool   // CONNECT had the bridge flag
 	inCluster bool   // another node may have run the bridge before
 
+	target     target
+	book       sessionBook // as it was before this connection
+	record     sessionRecord
+	restoredAt time.Time // of the last restore, if any
+	// doubtsSession means that the outbox has incoming handshakes, and the remote session has yet to show that it knows them.
+	doubtsSession bool
+
+	aliases        aliases
 	echoCheck      echoCheck
 	notifications  int    // the states that have been sent
 	notificationID uint16 // the packet identifier of the latest state
@@ -48,16 +56,19 @@ type relay struct {
 
 	outboundState
 	subscriptionState
+	releaseState
 	replays replays
 
 	began, now, lastActivity, lastPing, lastWrite time.Time
-	reads, writes                                 int64 // the progress of the connection at lastActivity
+	receivedAt                                    time.Time // of the last incoming message
+	reads, writes                                 int64     // the progress of the connection at lastActivity
 }
 
-func newRelay(c *client, conn *remoteConn, l limits, ack *packet.Connack, resumed bool) *relay {
+func newRelay(c *client, conn *remoteConn, a attempt, ack *packet.Connack) *relay {
+	resumed := ack.SessionPresent || a.version == packet.V31 && !a.clean // MQTT 3.1 has no Session Present flag
 	now := time.Now()
 	r := &relay{
-		client: c, remote: conn, limits: l, keepAlive: c.settings.keepAlive, origin: identity(c.env.Store.View(), "origin"),
+		client: c, remote: conn, target: a.target, flagged: a.flagged, limits: a.limits, keepAlive: c.settings.keepAlive, origin: identity(c.env.Store.View(), "origin"),
 		resumed: resumed, adopted: c.outbox != c.queue.Outbox, began: now, now: now, lastActivity: now, lastPing: now, lastWrite: now,
 	}
 	r.loops.enabled, r.loops.pausedAt = !c.unleased, time.Time{}
@@ -65,6 +76,7 @@ func newRelay(c *client, conn *remoteConn, l limits, ack *packet.Connack, resume
 	if conn.Version() != packet.V5 {
 		return r
 	}
+	r.aliases.limit = int(ack.TopicAliasMaximum) // [MQTT-3.2.2-17]
 	r.noWildcards, r.noShared = ack.WildcardUnavailable, ack.SharedSubsUnavailable
 	r.limits.inflight = min(r.limits.inflight, int(ack.ReceiveMaximum)) // [MQTT-3.3.4-7]
 	r.limits.qos = min(r.limits.qos, ack.MaximumQoS.Or(2))              // [MQTT-3.2.2-11]
@@ -112,6 +124,9 @@ func (r *relay) run(ctx context.Context) (err error) {
 	for range in { // until the reader has ended
 	}
 	workers.Wait()
+	if failure := r.interruptRelease(ctx, err); failure != nil {
+		return failure
+	}
 	switch {
 	case ctx.Err() != nil:
 		return err
@@ -147,7 +162,7 @@ func (r *relay) loop(ctx context.Context, in <-chan []packet.Packet, out chan<- 
 				in = nil // the error arrives on failed
 			}
 			for i := 0; i < len(batch) && err == nil; i++ {
-				err = r.handleRemote(batch[i])
+				err = r.handleRemote(ctx, batch[i])
 			}
 			err = errors.Join(err, r.flush())
 		case <-r.local.More:
@@ -158,7 +173,7 @@ func (r *relay) loop(ctx context.Context, in <-chan []packet.Packet, out chan<- 
 			result <- errors.Join(r.dropSuspects(), r.dropHeld())
 			err = triageError{errors.New("an operator moved the rejected messages to the dead letters")}
 		case <-tick.C:
-			err = r.tick()
+			err = r.tick(ctx)
 		case err = <-failed:
 		case <-ctx.Done():
 			err = ctx.Err()
@@ -192,7 +207,7 @@ func (r *relay) sendDisconnect(in <-chan []packet.Packet, out chan<- []byte, fai
 // readOutbox moves packets from the outbox to the output buffer until that is full. It pauses for a subscription
 // request, so that the bridge can tell which of the two makes a broker disconnect.
 func (r *relay) readOutbox() (err error) {
-	if r.requested != nil && !r.mayPassRequest() {
+	if r.doubtsSession || r.requested != nil && !r.mayPassRequest() {
 		return r.flush()
 	}
 	if err := r.adjustWindow(); err != nil {
@@ -250,17 +265,22 @@ func (r *relay) flush() error {
 	return err
 }
 
-func (r *relay) handleRemote(p packet.Packet) error {
+func (r *relay) handleRemote(ctx context.Context, p packet.Packet) error {
 	if len(r.pendingAcks) > maxPendingAcks {
 		return errors.New("the remote broker sent more unacknowledged messages than there are packet identifiers")
 	}
 	switch p := p.(type) {
 	case *packet.Publish:
+		defer r.confirmSession()
 		return r.receive(p)
 	case oversized:
+		r.confirmSession()
 		r.queue.Drop(1, errors.New("a message from the remote broker is larger than mqtt.max_packet_size"))
 		r.ackUnpublished(p.Publish)
 	case *packet.Ack:
+		if p.Kind == packet.TypePubcomp && r.answersRelease(p.PacketID) {
+			return r.noteReleased(ctx, p.PacketID)
+		}
 		return r.handleRemoteAck(p)
 	case *packet.Suback:
 		return r.handleSuback(p.PacketID, p.Codes)
@@ -287,7 +307,7 @@ func (r *relay) handleRemote(p packet.Packet) error {
 }
 
 // tick checks the timeouts, and sends pings and retransmissions that are due.
-func (r *relay) tick() error {
+func (r *relay) tick(ctx context.Context) error {
 	r.now = time.Now()
 	reads, writes := r.remote.monitor.progress()
 	if reads != r.reads {
@@ -317,7 +337,20 @@ func (r *relay) tick() error {
 	if r.adopted && r.isUnanswered(r.began, responseTimeout) { // the remote broker has not resumed these handshakes
 		r.outbox.ForgetReleases()
 	}
-	return r.checkAckTimeout()
+	r.watchFetch(ctx)
+	return errors.Join(r.watchSession(ctx), r.watchRelease(ctx), r.checkAckTimeout())
+}
+
+// isSilentAfter reports whether the remote broker has answered a ping that was sent more than wait after the given time, so that
+// whatever it had to send by then has arrived. It sends that ping.
+func (r *relay) isSilentAfter(since time.Time, wait time.Duration) bool {
+	if r.answered.sentAt.Sub(since) > wait {
+		return true
+	}
+	if r.now.Sub(since) > wait && len(r.pings) == 0 {
+		r.ping()
+	}
+	return false
 }
 
 // isUnanswered reports whether a request that was sent at the given time has timed out. While data flows, the answer may be

@@ -187,8 +187,8 @@ func TestResendRetained(t *testing.T) {
 	b := start(t, bridgetest.Settings(far.Address, "start_type=manual", "forwards=r/#", "resend_retained=on")...)
 	b.connect().publish("r/x", 1, true, "kept")
 	b.act(plugins.Start, "")
-	for range 2 {
-		far.Accept(packet.V311, packet.Connack{SessionPresent: true})
+	for i := range 2 {
+		far.Accept(packet.V311, packet.Connack{SessionPresent: i > 0})
 		far.Ack(packet.TypePuback, far.Want("kept").PacketID)
 		b.awaitEmpty()
 		far.Close()

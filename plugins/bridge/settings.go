@@ -20,7 +20,18 @@ import (
 func keys() []config.Key {
 	const p = "bridge.$name."
 	all := slices.Concat([]config.Key{
-		{Name: p + "address", Type: config.String, Doc: "Address of the remote broker: HOST, HOST:PORT, or an mqtt, mqtts, ws or wss URL."},
+		{
+			Name: p + "address", Type: config.String, Check: checkAddresses,
+			Doc: "Address of the remote broker: HOST, HOST:PORT, or an mqtt, mqtts, ws or wss URL. Several addresses, separated by commas, are tried in order at each reconnection.",
+		},
+		{
+			Name: p + "shared_session", Type: config.Flag, Default: "off",
+			Doc: "Set this if all addresses belong to one cluster, which has one session for the bridge. QoS 2 messages then arrive exactly once when the bridge changes its address. If off, each address has its own session and protocol version.",
+		},
+		{
+			Name: p + "session_expiry", Type: config.Duration, Default: "auto", Auto: "0s",
+			Doc: "Time for which the remote broker keeps the session and the queued messages of a disconnected bridge, rounded up to whole seconds (MQTT 5 only). auto asks for a session that never expires, unless clean_start is set.",
+		},
 		{
 			Name: p + "start_type", Type: config.Enum, Enum: []string{"auto", "manual"}, Default: "auto",
 			Doc: "With manual, the bridge does not connect or queue messages until you run lacewing ctl bridges start.",
@@ -28,7 +39,7 @@ func keys() []config.Key {
 		{
 			Name: p + "proto_ver", Type: config.Enum, Enum: []string{autoVersion, "mqttv3", "mqttv4", "mqttv5", preferV5}, Default: autoVersion,
 			Compat: map[config.Release]string{config.Release2: "mqttv4", config.Release3: "mqttv4", config.Release4: "mqttv4", config.Release5: "mqttv4"},
-			Doc:    "Protocol version: mqttv3 is MQTT 3.1, mqttv4 is MQTT 3.1.1, and mqttv5 is MQTT 5.0. With auto, a new bridge tries MQTT 5 and then MQTT 3.1.1, and keeps the version that the remote broker accepts first. With prefer_mqttv5, each connection tries MQTT 5, and uses MQTT 3.1.1 if the remote broker answers that it lacks that version.",
+			Doc:    "Protocol version: mqttv3 is MQTT 3.1, mqttv4 is MQTT 3.1.1, and mqttv5 is MQTT 5.0. With auto, a new bridge uses MQTT 5, or MQTT 3.1.1 if the remote broker lacks MQTT 5, and keeps that version. With prefer_mqttv5, each connection tries MQTT 5, and uses MQTT 3.1.1 if the remote broker answers that it lacks that version.",
 		},
 		{
 			Name: p + "bridge_mode", Type: config.Flag, Default: "on",
@@ -193,6 +204,8 @@ type settings struct {
 	key           string         // prefix of the bridge's keys: bridge.NAME
 
 	address, clientID, username       string
+	targets                           []target // from address; at least one
+	sessionExpiry                     packet.Optional[uint32]
 	notificationTopic                 string
 	password                          config.Secret
 	protocol                          string // the value of proto_ver
@@ -265,6 +278,10 @@ func readSettings(cfg *config.Config, name string) *settings {
 	s.bridgeMode, s.hasDefaultWindow = cfg.Bool(p+"bridge_mode"), cfg.Int(p+"max_inflight") == 0
 	s.dropOffline, s.forwardQoS = cfg.String(p+"drop_offline"), readQoSLimits(cfg, p+"forward_qos.")
 	s.notifiesRemote = s.notificationTopic != "" && !cfg.Bool(p+"notification_local_only")
+	s.targets = newTargets(s.address, s.username, cfg.Bool(p+"shared_session"))
+	if !cfg.IsAuto(p + "session_expiry") {
+		s.sessionExpiry = packet.Some(uint32((cfg.Duration(p+"session_expiry") + time.Second - 1) / time.Second))
+	}
 	s.receiveMaximum = uint16(s.limits.inflight)
 	if rate := cfg.Int(p + "max_rate"); rate > 0 {
 		s.interval = time.Second / time.Duration(rate)
@@ -283,6 +300,6 @@ func readSettings(cfg *config.Config, name string) *settings {
 			}
 		}
 	}
-	s.shown["address"] = maskAddress(s.address)
+	s.shown["address"] = MaskAddress(s.address)
 	return s
 }

@@ -37,7 +37,9 @@ func (c *client) divertToRules(m *engine.Message) (handled bool, code packet.Rea
 	if !ok || !m.Inside || m.From != c.queue.ClientID() {
 		return false, packet.Success
 	}
-	server := redactAddress(c.settings.address)
+	c.mu.Lock()
+	server := c.address
+	c.mu.Unlock()
 	if _, hostPort, isURL := strings.Cut(server, "://"); isURL {
 		server = hostPort
 	}

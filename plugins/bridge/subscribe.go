@@ -113,7 +113,7 @@ func (r *relay) mergeCovered(wanted map[string]int) {
 // subscribe sends the next SUBSCRIBE or UNSUBSCRIBE that the plan requires. When none is needed, it marks the bridge as
 // running.
 func (r *relay) subscribe() {
-	if r.requested != nil {
+	if r.requested != nil || r.doubtsSession {
 		return
 	}
 	if r.adopted {
@@ -136,7 +136,7 @@ func (r *relay) subscribe() {
 			if obstacle == nil && (known || r.resumed) {
 				remove = append(remove, f)
 			} else if !known && !r.resumed {
-				r.note.forget(f)
+				r.forgetFilter(f)
 			}
 		case obstacle != nil:
 			refused = obstacle
@@ -186,7 +186,7 @@ func (r *relay) subscription(filter string) packet.Subscription {
 	if r.remote.Version() == packet.V5 {
 		_, _, shared, _ := topic.ParseShare(filter)
 		s.NoLocal, s.RetainAsPublished = !shared, true // [MQTT-3.8.3-4]
-		if !r.settings.resendRetained {
+		if !r.settings.resendRetained && !r.record.NeedsRetained {
 			s.RetainHandling = packet.RetainSendIfNew
 		}
 	}
@@ -201,7 +201,7 @@ func (r *relay) handleSuback(id uint16, codes []packet.ReasonCode) error {
 	for i, f := range r.requested {
 		delete(r.cuts, f)
 		if r.wanted[f] == unsubscribed {
-			r.note.forget(f)
+			r.forgetFilter(f)
 		}
 		if codes[i].Failed() {
 			r.refusals = with(r.refusals, f, codes[i])
@@ -212,6 +212,13 @@ func (r *relay) handleSuback(id uint16, codes []packet.ReasonCode) error {
 	r.requested, r.replays.until = nil, time.Now().Add(replayWindow)
 	r.subscribe()
 	return nil
+}
+
+// forgetFilter records that the session does not have a subscription. The session at another address may still have it.
+func (r *relay) forgetFilter(filter string) {
+	if r.settings.hasOneSession() {
+		r.note.forget(filter)
+	}
 }
 
 // matches reports whether any of the subscriptions matches the topic.

@@ -1,10 +1,13 @@
 package bridge
 
 import (
+	"context"
 	"errors"
-	"strings"
+	"fmt"
+	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
 
@@ -29,11 +32,16 @@ func versionName(v packet.Version) string {
 type concessions struct {
 	v5, flag, retain bool
 	qosLevels        packet.QoS
+	v5Failures       int // attempts with MQTT 5 that have failed; v5Attempts after the answer that the broker lacks it
 }
+
+// v5Attempts is how often MQTT 5 must fail without that answer. Two are too few for a load balancer that alternates between two servers.
+const v5Attempts = 3
 
 // attempt is the settings of one connection.
 type attempt struct {
 	*settings
+	target   target
 	conceded concessions
 	version  packet.Version
 	limits   limits
@@ -42,8 +50,8 @@ type attempt struct {
 }
 
 // newAttempt returns the settings of a connection. recorded is the version that the remote broker has accepted before, or 0.
-func (s *settings) newAttempt(recorded packet.Version, c concessions) attempt {
-	a := attempt{settings: s, conceded: c, version: versions[s.protocol], limits: s.limits}
+func (s *settings) newAttempt(t target, recorded packet.Version, c concessions) attempt {
+	a := attempt{settings: s, target: t, conceded: c, version: versions[s.protocol], limits: s.limits}
 	switch {
 	case c.v5:
 		a.version = packet.V311
@@ -60,71 +68,49 @@ func (s *settings) newAttempt(recorded packet.Version, c concessions) attempt {
 	return a
 }
 
-// concede returns the concessions of the next attempt after the result of a handshake. It reports whether that attempt is worth making at once.
+// concede returns the concessions of the next attempt after a failed handshake. It reports whether that attempt is worth making at once.
 // Brokers that do not know a version or the flag answer with various codes, or just close the connection.
 func (a attempt) concede(err error) (next concessions, retry bool) {
 	next = a.conceded
 	lacksV5 := a.version == packet.V5 && errors.Is(err, packet.UnsupportedProtocolVersion)
 	switch {
-	case err == nil, errors.Is(err, packet.ServerUnavailable), errors.Is(err, packet.ServerBusy):
+	case isUnavailable(err):
 	case errors.Is(err, packet.RetainNotSupported) && a.limits.retain: // of the will
 		next.retain = true
 	case errors.Is(err, packet.QoSNotSupported) && a.limits.qos > 0:
 		next.qosLevels++
-	case a.isTrial, a.protocol == preferV5 && lacksV5:
-		next = concessions{v5: true}
+	case lacksV5 && (a.isTrial || a.protocol == preferV5):
+		next = concessions{v5: true, v5Failures: v5Attempts}
+	case a.isTrial: // after the first failure, MQTT 3.1.1 shows whether the broker is there at all
+		n := a.conceded.v5Failures + 1
+		next = concessions{v5: n == 1 || n == v5Attempts, v5Failures: n}
 	case a.flagged:
 		next.flag = true
 	}
 	return next, next != a.conceded
 }
 
-// A versionRecord is the name of the version that a remote broker has accepted, a space, and the digest of that destination. It is empty
-// for a bridge of release 0.12.0, which has used MQTT 3.1.1.
-type versionRecord string
-
-const noVersion versionRecord = "none"
-
-// recordedVersion returns the version that the remote broker of s has accepted, or 0. That is recorded in the lease, or with the outbox
-// on a single node.
-func (b *bridge) recordedVersion(s *settings) packet.Version {
-	if b.unleased {
-		return 0
-	}
-	var l lease
-	outbox.Read(b.env.Store).Get(leasePrefix+b.name, &l)
-	record := b.versionFor(l)
-	if record == "" {
-		return packet.V311
-	}
-	if name, destination, _ := strings.Cut(string(record), " "); destination == s.Destination {
-		return versions[name]
-	}
-	return 0
+// isUnavailable reports whether a refusal has a code that MQTT 3 calls "server unavailable". It says nothing about the CONNECT.
+func isUnavailable(err error) bool {
+	code, _ := errors.AsType[packet.ReasonCode](err) // Success if there is none
+	legacy, _ := code.ReturnCode()                   // 0 if there is none
+	return packet.FromReturnCode(legacy) == packet.ServerUnavailable
 }
 
-// versionFor returns the record that applies under the lease l, which may never have been held.
-func (b *bridge) versionFor(l lease) versionRecord {
-	if !l.Since.IsZero() {
-		return l.Version
-	}
-	return b.note.version()
-}
+// isGuess reports whether the attempt has given up MQTT 5 after a failure that may have passed.
+func (a attempt) isGuess() bool { return a.conceded.v5 && a.conceded.v5Failures < v5Attempts }
 
-// recordVersion records the version of a CONNECT that has been accepted.
-func (b *bridge) recordVersion(a attempt) {
-	if b.unleased {
-		return
+// recordVersion puts the version of an accepted CONNECT into r.record.
+func (r *relay) recordVersion(a attempt) {
+	switch name, address := versionName(a.version), redactAddress(a.target.address); {
+	case r.record.Version == name:
+	case a.conceded.v5:
+		r.log.Warn("bridge falls back to MQTT 3.1.1", "address", address,
+			"consequence", "messages that the remote broker denies are lost without notice, and properties and expiry intervals are not forwarded")
+	case a.isTrial:
+		r.log.Info("bridge has chosen its protocol version", "address", address, "proto_ver", name)
 	}
-	record := versionRecord(versionName(a.version) + " " + a.Destination)
-	if a.protocol == autoVersion && b.recordedVersion(a.settings) == 0 {
-		b.log.Info("bridge has chosen its protocol version", "proto_ver", versionName(a.version))
-	}
-	b.note.setVersion(record)
-	b.amendLease(func(l *lease) (changed bool) {
-		changed, l.Version = l.Version != record, record
-		return changed
-	})
+	r.record.Version = versionName(a.version)
 }
 
 // describeVersion returns the name of the version that the bridge uses, or "" if that is not decided.
@@ -132,5 +118,32 @@ func (b *bridge) describeVersion(s *settings) string {
 	if versions[s.protocol] != 0 {
 		return s.protocol
 	}
-	return versionName(b.recordedVersion(s))
+	book := b.readBook(s, outbox.Read(b.env.Store))
+	return book.find(book.latest(s)).Version
+}
+
+// forgetVersions makes the bridge reconnect, and find the version of each address again. In a cluster, the node that runs the bridge
+// does that, or any node while that one is down. plugin.mu is held.
+func (b *bridge) forgetVersions(ctx context.Context) error {
+	store, s := b.env.Store, b.settings
+	if s == nil {
+		return nil
+	}
+	if versions[s.protocol] != 0 {
+		return fmt.Errorf("the bridge always uses %s; set %s = auto to let it find its version", s.protocol, b.keyName("proto_ver"))
+	}
+	if err := store.RequireLevel(ctx, featurelevel.BridgeSessions); err != nil {
+		return err
+	}
+	var l lease
+	if outbox.Read(store).Get(leasePrefix+b.name, &l) && l.Node != store.NodeID() && slices.Contains(upNodes(store, store.Members()), l.Node) {
+		return nil
+	}
+	b.disconnect()
+	book := b.readBook(s, outbox.Read(store))
+	for digest, x := range book.Records {
+		x.Version = ""
+		book.Records[digest] = x
+	}
+	return b.writeBook(ctx, book, book.latest(s), func(*lease) bool { return true })
 }

@@ -12,6 +12,7 @@ import (
 func TestProtocolVersion(t *testing.T) {
 	const v4, v5 = packet.V311, packet.V5
 	const accepts, closes, lacks, denies = packet.Success, packet.UnspecifiedError, packet.UnsupportedProtocolVersion, packet.NotAuthorized
+	const isLeft = packet.ImplementationSpecificError // accepted, but the bridge disconnects
 	type step struct {
 		want   packet.Version
 		answer packet.ReasonCode
@@ -23,9 +24,12 @@ func TestProtocolVersion(t *testing.T) {
 	}{
 		"keeps MQTT 5":            {"auto", []step{{v5, accepts}, {v5, closes}, {v5, lacks}, {v5, accepts}}, "mqttv5"},
 		"refusal":                 {"auto", []step{{v5, lacks}, {v4, accepts}, {v4, accepts}}, "mqttv4"},
-		"closed connection":       {"auto", []step{{v5, closes}, {v4, closes}, {v4, accepts}, {v4, accepts}}, "mqttv4"},
+		"closed connection":       {"auto", []step{{v5, closes}, {v4, closes}, {v4, isLeft}, {v5, closes}, {v5, closes}, {v4, accepts}, {v4, accepts}}, "mqttv4"},
+		"passing fault":           {"auto", []step{{v5, denies}, {v4, isLeft}, {v5, accepts}, {v5, accepts}}, "mqttv5"},
+		"alternating servers":     {"auto", []step{{v5, closes}, {v4, isLeft}, {v5, closes}, {v5, accepts}}, "mqttv5"},
+		"late refusal":            {"auto", []step{{v5, closes}, {v4, isLeft}, {v5, lacks}, {v4, accepts}}, "mqttv4"},
 		"refusals decide nothing": {"auto", []step{{v5, denies}, {v4, denies}, {v4, denies}, {v5, accepts}}, "mqttv5"},
-		"unavailable":             {"auto", []step{{v5, packet.ServerUnavailable}, {v5, accepts}}, "mqttv5"},
+		"unavailable":             {"auto", []step{{v5, packet.ServerUnavailable}, {v5, packet.UseAnotherServer}, {v5, packet.QuotaExceeded}, {v5, accepts}}, "mqttv5"},
 		"stated":                  {"mqttv5", []step{{v5, lacks}, {v5, closes}, {v5, accepts}}, "mqttv5"},
 		"preferred":               {"prefer_mqttv5", []step{{v5, closes}, {v5, lacks}, {v4, accepts}, {v5, accepts}}, "mqttv5"},
 		"outbox of 0.12.0":        {"old", []step{{v4, accepts}}, "mqttv4"},
@@ -45,7 +49,10 @@ func TestProtocolVersion(t *testing.T) {
 				if hello := far.Greet(s.want); hello.Version != s.want {
 					t.Fatalf("attempt %d has version %v, want %v", i+1, hello.Version, s.want)
 				}
-				if s.answer != closes {
+				if s.answer == isLeft {
+					far.MustSend(new(packet.Connack))
+					bridgetest.Next[*packet.Disconnect](far)
+				} else if s.answer != closes {
 					far.MustSend(&packet.Connack{Code: s.answer})
 				}
 				if s.answer == accepts {
@@ -73,4 +80,31 @@ func TestRefusedWillIsAdapted(t *testing.T) {
 	if m := far.Want("1"); m.Retain || m.QoS != 0 {
 		t.Errorf("got the state %+v", m)
 	}
+}
+
+func TestDetectVersion(t *testing.T) {
+	far := bridgetest.NewRemote(t)
+	b := start(t, bridgetest.Settings(far.Address, "proto_ver=auto", "bridge_mode=off", "subscription.1.topic=down")...)
+	far.Accept(packet.V5, packet.Connack{Code: packet.UnsupportedProtocolVersion})
+	far.Accept(packet.V311, packet.Connack{})
+	far.Grant(1)
+	b.await(plugins.StateRunning)
+	b.act(plugins.DetectVersion, "")
+	if hello := far.Accept(packet.V5, packet.Connack{SessionPresent: true}); hello.Version != packet.V5 {
+		t.Fatalf("got %+v", hello)
+	}
+	bridgetest.Next[*packet.Unsubscribe](far) // the old subscription lacks No Local
+	wantFilters(t, far, "down")
+	if got := b.row().Protocol; got != "mqttv5" {
+		t.Errorf("got the version %q", got)
+	}
+}
+
+func TestMostTellingRefusalIsReported(t *testing.T) {
+	far := bridgetest.NewRemote(t)
+	b := start(t, bridgetest.Settings(far.Address, "proto_ver=auto")...)
+	far.Accept(packet.V5, packet.Connack{Code: packet.NotAuthorized})
+	far.Accept(packet.V311, packet.Connack{Code: packet.UnsupportedProtocolVersion})
+	far.Accept(packet.V311, packet.Connack{Code: packet.UnsupportedProtocolVersion})
+	b.awaitError("not authorized")
 }

@@ -96,8 +96,7 @@ func normalizeBridgeSetting(c *cluster, key string) normalizer {
 		stored, shown, err = c.normalizePluginSetting(plugins.BridgePlugin, full, text)
 		// The node shows an address without its login and its query.
 		if key == "address" && strings.ContainsAny(stored, "@?") {
-			shown, _, _ = strings.Cut(stored, "?")
-			shown = shown[strings.LastIndexByte(shown, '@')+1:] + maskedQuery
+			shown = bridge.MaskAddress(stored)
 		}
 		return stored, shown, err
 	}

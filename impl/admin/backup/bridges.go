@@ -27,10 +27,10 @@ func (s *Service) syncBridges(ctx context.Context) map[string]string {
 
 // inheritBridges decides which remote sessions the restored bridges use. It runs on the node that has installed the metadata, and
 // releases that node's copy of it.
-func (j *job) inheritBridges(ctx context.Context, ids map[string]string, resume bool) (notes []string, err error) {
+func (j *job) inheritBridges(ctx context.Context, ids map[string]string, versions bridge.Versions, resume bool) (notes []string, err error) {
 	defer func() { j.metadata = bytes.Buffer{} }()
-	if len(ids) == 0 {
-		return nil, nil
+	if err := bridge.MarkRestored(ctx, j.s.o.Cluster.Store, j.e, len(ids) > 0, versions); err != nil || len(ids) == 0 {
+		return nil, err
 	}
 	original, err := raftstore.ViewBackup(&j.metadata)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 )
 
 // askStep is the query that runs one step of a job on a node.
@@ -70,6 +71,8 @@ type request struct {
 	Settings map[string]string `json:",omitempty"` // of stepRefresh; see Options.UpgradeSettings
 	Bridges  map[string]string `json:",omitempty"` // of stepBridges: those of all nodes, as in reply
 	Resume   bool              `json:",omitempty"` // of stepBridges: RestoreOptions.ResumeBridges
+
+	BridgeVersions bridge.Versions `json:",omitempty"` // of stepBridges
 }
 
 type reply struct {
@@ -83,6 +86,8 @@ type reply struct {
 	Settings map[string]string `json:",omitempty"` // of stepFiles; see Options.UpgradeSettings
 	Bridges  map[string]string `json:",omitempty"` // of stepRefresh: the value of client_id, or "", by the bridge's name
 	Notes    []string          `json:",omitempty"` // see Summary.Notes
+
+	BridgeVersions bridge.Versions `json:",omitempty"` // of stepFiles
 }
 
 const (
@@ -277,8 +282,9 @@ func (j *job) run(ctx context.Context, r *request) (out reply, err error) {
 	case stepFiles:
 		out.Files, err = j.s.listFiles()
 		out.Settings, out.Notes = j.s.o.UpgradeSettings(), j.s.noteLostFiles()
+		out.BridgeVersions = bridge.VersionsForBackup(o.Cluster.Store, j.e)
 	case stepBridges:
-		out.Notes, err = j.inheritBridges(ctx, r.Bridges, r.Resume)
+		out.Notes, err = j.inheritBridges(ctx, r.Bridges, r.BridgeVersions, r.Resume)
 	case stepMetadata:
 		j.metadata.Write(r.Data)
 	case stepInstall:

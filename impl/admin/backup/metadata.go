@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -43,12 +44,13 @@ func ExtractMetadata(full io.Reader) (io.Reader, error) {
 // of [raftstore.Store.Restore].
 func (s *Service) RestoreMetadata(ctx context.Context, file io.Reader) error {
 	var hasAdded bool
+	before := s.o.Cluster.Store.View()
 	err := s.o.Cluster.Store.RestoreWithSettings(file, func(heirs []raftstore.Heir) (err error) {
 		hasAdded, err = s.giveUpgradeSettings(ctx, heirs)
 		return err
 	})
 	if err == nil {
-		return s.applyRestored(ctx)
+		return errors.Join(bridge.MarkMetadataRestored(ctx, s.o.Cluster.Store, s.o.Cluster.Engine, before), s.applyRestored(ctx))
 	}
 	if hasAdded {
 		admin.Warn(ctx, "the nodes keep those settings although the restore has failed; repeat the restore")

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 )
@@ -234,6 +235,8 @@ type nodeFiles struct {
 	Files    []File            `json:"files"`
 	Settings map[string]string `json:"settings,omitempty"` // see Options.UpgradeSettings
 	Notes    []string          `json:"notes,omitempty"`    // about the files that the node had lost
+
+	BridgeVersions bridge.Versions `json:"bridge_versions,omitempty"`
 }
 
 // collectFiles returns the files of the nodes, beginning with this node.
@@ -250,7 +253,7 @@ func (c *coordinator) collectFiles(ctx context.Context) (all []nodeFiles, err er
 		if h.node == c.s.o.Cluster.NodeName() {
 			at = 0
 		}
-		all = slices.Insert(all, at, nodeFiles{h.node, r.Files, r.Settings, r.Notes})
+		all = slices.Insert(all, at, nodeFiles{h.node, r.Files, r.Settings, r.Notes, r.BridgeVersions})
 	}
 	return all, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 )
 
 // RestoreOptions configure [Service.Restore].
@@ -214,7 +215,11 @@ func (r *restore) refresh(ctx context.Context, leader home) error {
 			bridges[name] = cmp.Or(bridges[name], id)
 		}
 	}
-	out, err := c.call(ctx, leader, request{Step: stepBridges, Bridges: bridges, Resume: r.o.ResumeBridges}, callTimeout)
+	versions := bridge.Versions{}
+	for _, n := range r.sum.files {
+		maps.Copy(versions, n.BridgeVersions)
+	}
+	out, err := c.call(ctx, leader, request{Step: stepBridges, Bridges: bridges, BridgeVersions: versions, Resume: r.o.ResumeBridges}, callTimeout)
 	r.sum.Notes = append(r.sum.Notes, out.Notes...)
 	return err
 }

@@ -172,6 +172,8 @@ func bridgeError(err error) error {
 	}
 	e := &admin.Error{Kind: admin.Conflict, Message: err.Error()}
 	switch {
+	case errors.Is(err, raftstore.ErrOlderNode), errors.Is(err, raftstore.ErrUnknownLevel):
+		return admin.FeatureError(err)
 	case errors.Is(err, plugins.ErrBadConfig), errors.Is(err, raftstore.ErrInvalid):
 		text := strings.TrimPrefix(e.Message, plugins.ErrBadConfig.Error()+": ")
 		e.Kind, e.Message = admin.BadParam, strings.ReplaceAll(text, "\n", "; ")

@@ -51,14 +51,24 @@ func (r *reader) bridge(b section) {
 		name += "_"
 	}
 	key := "bridge." + name
-	address, more := cutWord(b.value("address"))
-	if address == "" || !r.put(label, key+".address", bridgeAddress(address)) {
+	var addresses []string
+	for word := range strings.FieldsSeq(b.value("address")) {
+		if word[0] == '#' {
+			break
+		}
+		addresses = append(addresses, bridgeAddress(word))
+	}
+	if !r.put(label, key+".address", strings.Join(addresses, ",")) {
 		r.missing(inventory.Settings, label, 1, "it has no usable address", "configure the bridge by hand")
 		return
 	}
 	r.cite(key+".address", "address")
-	if more != "" && more[0] != '#' {
-		r.left(inventory.Settings, label, 1, "only the first of its addresses is migrated", "put the addresses behind one DNS name or load balancer")
+	if isRoundRobin := b.flag("round_robin", false); len(addresses) > 1 {
+		difference := "the bridge does not return to its first address until it has to reconnect"
+		if isRoundRobin {
+			difference = "each reconnection begins with the first address, and not with the next one"
+		}
+		r.changed(inventory.Settings, "round_robin of "+label, 1, difference, "if the addresses are one cluster, set "+key+".shared_session = on")
 	}
 	if !slices.Contains(r.inv.Plugins, "bridge_mqtt") {
 		r.inv.Plugins = append(r.inv.Plugins, "bridge_mqtt")
@@ -84,6 +94,7 @@ func (r *reader) bridge(b section) {
 	r.set("keepalive_interval", key+".keepalive", seconds(cmp.Or(b.word("keepalive_interval"), "60")))
 	r.set("bridge_outgoing_retain", key+".retain_available", onOff(b, "bridge_outgoing_retain"))
 	r.set("bridge_max_packet_size", key+".max_packet_size", b.word("bridge_max_packet_size"))
+	r.set("bridge_session_expiry_interval", key+".session_expiry", sessionExpiry(b.word("bridge_session_expiry_interval")))
 	version := b.word("bridge_protocol_version")
 	r.set("bridge_protocol_version", key+".proto_ver", cmp.Or(protocols[version], version, "mqttv4"))
 	if pauses := strings.Fields(b.value("restart_timeout")); len(pauses) > 0 {
@@ -96,13 +107,20 @@ func (r *reader) bridge(b section) {
 		r.set("bridge_alpn", key+".alpn", b.value("bridge_alpn"))
 		r.bridgeVerification(b, label, key)
 	}
-	r.bridgeTopics(b, key)
-	r.bridgeQueue(b, key)
+	r.bridgeQueue(b, key, r.bridgeTopics(b, key))
 	r.bridgeNotifications(b, label, key)
 }
 
+// sessionExpiry converts a number of seconds. A session of more than a century never expires.
+func sessionExpiry(number string) string {
+	if n, _ := strconv.ParseUint(number, 10, 32); n > 100*365*24*3600 { // the key reports a value that is not a number
+		return "auto"
+	}
+	return seconds(number)
+}
+
 // bridgeQueue makes a bridge queue what its local session in mosquitto would. As for clients, only stated limits apply.
-func (r *reader) bridgeQueue(b section, key string) {
+func (r *reader) bridgeQueue(b section, key string, sendsOnlyQoS0 bool) {
 	g := r.conf.global
 	switch {
 	case b.flag("local_cleansession", b.flag("cleansession", false)):
@@ -113,7 +131,7 @@ func (r *reader) bridgeQueue(b section, key string) {
 			r.cite(key+".drop_offline", "cleansession")
 		}
 	case g.flag("queue_qos0_messages", false):
-	case g.flag("upgrade_outgoing_qos", false) && r.inv.Settings[key+".max_qos"] != "0":
+	case g.flag("upgrade_outgoing_qos", false) && !sendsOnlyQoS0:
 		r.changed(inventory.Settings, "upgrade_outgoing_qos", 1, "a bridge does not raise the QoS of a message, and queues QoS 0 messages too", "")
 	default:
 		r.set("unqueued QoS 0 messages", key+".drop_offline", "qos0")
@@ -221,7 +239,8 @@ func (r *reader) bridgePrefixes(key string, l bridgeDirection) {
 	}
 }
 
-func (r *reader) bridgeTopics(b section, key string) {
+// bridgeTopics translates the topic lines, and reports whether the bridge forwards messages and all lines have QoS 0.
+func (r *reader) bridgeTopics(b section, key string) (sendsOnlyQoS0 bool) {
 	var in, out bridgeDirection
 	for _, o := range b.all("topic") {
 		r.at = section{o}
@@ -259,7 +278,7 @@ func (r *reader) bridgeTopics(b section, key string) {
 	r.bridgePrefixes(key+".receive_", in)
 	if len(out.filters) > 0 {
 		r.set("retained messages at each connection", key+".resend_retained", "on")
-		maxQoS := max(out.maxQoS, in.maxQoS) // it also limits the subscriptions
+		maxQoS := max(out.maxQoS, in.maxQoS, "1") // it also limits the subscriptions, the state and the will
 		r.set("QoS of the topic lines", key+".max_qos", maxQoS)
 		if slices.ContainsFunc(out.filters, func(f string) bool { return out.qos[f] != maxQoS }) {
 			for i, filter := range out.filters {
@@ -267,4 +286,5 @@ func (r *reader) bridgeTopics(b section, key string) {
 			}
 		}
 	}
+	return len(out.filters) > 0 && max(out.maxQoS, in.maxQoS) == "0"
 }

@@ -39,7 +39,8 @@ var families = []family{
 	{scope: scopeBridge, names: `address topic remote_clientid remote_username remote_password local_clientid cleansession local_cleansession
 		keepalive_interval restart_timeout start_type try_private bridge_protocol_version bridge_outgoing_retain
 		bridge_max_packet_size bridge_cafile bridge_capath bridge_certfile bridge_keyfile bridge_ciphers bridge_tls_version
-		bridge_tls_use_os_certs bridge_insecure bridge_alpn notifications notifications_local_only notification_topic`},
+		bridge_tls_use_os_certs bridge_insecure bridge_alpn notifications notifications_local_only notification_topic
+		round_robin bridge_session_expiry_interval`},
 
 	{scopeBroker, "autosave_interval autosave_on_changes store_clean_interval retain_expiry_interval",
 		"not needed: the store writes messages as they arrive, and compacts itself", ""},
@@ -64,8 +65,8 @@ var families = []family{
 	{scopeBridge, "local_username local_password", "a bridge does not log in to its own broker, and access rules do not apply to it", ""},
 	{scopeBridge, "bridge_identity bridge_psk bridge_require_ocsp", "bridges do not support pre-shared keys or OCSP",
 		"use a port of the remote broker that requires neither"},
-	{scopeBridge, `round_robin idle_timeout threshold bridge_attempt_unsubscribe bridge_bind_address bridge_ciphers_tls1.3
-		bridge_max_topic_alias bridge_receive_maximum bridge_reload_type bridge_session_expiry_interval bridge_tcp_keepalive
+	{scopeBridge, `idle_timeout threshold bridge_attempt_unsubscribe bridge_bind_address bridge_ciphers_tls1.3
+		bridge_max_topic_alias bridge_receive_maximum bridge_reload_type bridge_tcp_keepalive
 		bridge_tcp_user_timeout`, "bridges have no such setting", ""},
 }
 

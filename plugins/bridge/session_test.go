@@ -15,12 +15,27 @@ import (
 
 var present = packet.Connack{SessionPresent: true}
 
+// nextButPing returns the next packet. It ignores the pings by which a bridge looks for the end of the retained messages.
+func nextButPing[T packet.Packet](t *testing.T, far *bridgetest.Remote) T {
+	t.Helper()
+	for {
+		p, err := far.Next(testkit.Timeout)
+		if wanted, ok := p.(T); ok {
+			return wanted
+		} else if err != nil || p.Type() != packet.TypePingreq {
+			t.Fatalf("got %+v, %v; want %T", p, err, wanted)
+		}
+	}
+}
+
 // answerReleases expects a PUBREL for each identifier in a range, and answers them.
 func answerReleases(t *testing.T, far *bridgetest.Remote, first, last int) {
 	t.Helper()
 	var answers []packet.Packet
 	for id := first; id <= last; id++ {
-		far.WantAck(packet.TypePubrel, uint16(id))
+		if a := nextButPing[*packet.Ack](t, far); a.Kind != packet.TypePubrel || int(a.PacketID) != id {
+			t.Fatalf("got %+v, want the PUBREL of %d", a, id)
+		}
 		if answers = append(answers, &packet.Ack{Kind: packet.TypePubcomp, PacketID: uint16(id)}); id%512 == 0 || id == last {
 			far.MustSend(answers...)
 			answers = nil
@@ -48,27 +63,18 @@ func TestInterruptedReleaseContinues(t *testing.T) {
 	far.MustSend(bridgetest.Message("down", "queued", 0, 0))
 	here.want("down", 0, "queued")
 	answerReleases(t, far, 1, 1024)
-	far.WantAck(packet.TypePubrel, 1025)
+	nextButPing[*packet.Ack](t, far)
 	far.Close()
 
 	far.Accept(packet.V5, present)
 	wantRetainHandling(t, far, true)
 	answerReleases(t, far, 1025, math.MaxUint16)
-	far.Want("new")
+	nextButPing[*packet.Publish](t, far)
 	far.Close()
+
 	far.Accept(packet.V5, present)
-	for { // the retained messages may be requested again, but nothing is released
-		p, err := far.Next(testkit.Timeout)
-		testkit.Must(t, err)
-		switch p := p.(type) {
-		case *packet.Subscribe:
-			far.MustSend(&packet.Suback{PacketID: p.PacketID, Codes: []packet.ReasonCode{1}})
-		case *packet.Ack:
-			t.Fatalf("got %+v", p)
-		case *packet.Publish:
-			return
-		}
-	}
+	wantRetainHandling(t, far, true)
+	nextButPing[*packet.Publish](t, far) // and no further release
 }
 
 func TestBrokerWithoutTheRelease(t *testing.T) {

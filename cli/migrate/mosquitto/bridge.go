@@ -66,9 +66,9 @@ func (r *reader) bridge(b section) {
 	if isRoundRobin := b.flag("round_robin", false); len(addresses) > 1 {
 		difference := "the bridge does not return to its first address until it has to reconnect"
 		if isRoundRobin {
-			difference = "each reconnection begins with the first address, and not with the next one"
+			difference = "round_robin is not followed: each reconnection begins with the first address"
 		}
-		r.changed(inventory.Settings, "round_robin of "+label, 1, difference, "if the addresses are one cluster, set "+key+".shared_session = on")
+		r.left(inventory.Settings, label, 1, difference, "if the addresses are one cluster, set "+key+".shared_session = on")
 	}
 	if !slices.Contains(r.inv.Plugins, "bridge_mqtt") {
 		r.inv.Plugins = append(r.inv.Plugins, "bridge_mqtt")

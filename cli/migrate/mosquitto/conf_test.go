@@ -39,7 +39,7 @@ func TestSettings(t *testing.T) {
 		{"local bridge state", "connection b;address h;remote_clientid c;notifications_local_only true;notification_topic site/up", "bridge.b.notification_topic=site/up bridge.b.notification_local_only=true", ""},
 		{"bridge QoS for both directions", "connection b;address h;remote_clientid c;topic t/# out;topic c/# in 2", "bridge.b.max_qos=2 bridge.b.forward_qos.1=t/#,0", ""},
 		{"bridge with only QoS 0", "connection b;address h;remote_clientid c;topic t/# out 0", "bridge.b.max_qos=1 bridge.b.forward_qos.1=t/#,0", ""},
-		{"bridge with a standby", "connection b;addresses h ::1:2 # spare;remote_clientid c;round_robin true", "bridge.b.address=h:1883,[::1]:2", ""},
+		{"bridge with a standby", "connection b;addresses h ::1:2 # spare;remote_clientid c;round_robin true", "bridge.b.address=h:1883,[::1]:2", "round_robin is not followed"},
 		{"bridge session expiry", "connection b;address h;remote_clientid c;bridge_session_expiry_interval 1", "bridge.b.session_expiry=1s", ""},
 		{"endless bridge session", "connection b;address h;remote_clientid c;bridge_session_expiry_interval 4294967295", "bridge.b.session_expiry=auto", ""},
 		{"bridge defaults", "connection b;address h;remote_clientid c", "bridge.b.proto_ver=mqttv4 bridge.b.drop_offline=qos0 bridge.b.queue.max_len=", ""},

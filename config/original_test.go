@@ -35,6 +35,9 @@ func TestHasOriginalDefaults(t *testing.T) {
 		if z := c.Zone("internal"); c.HasOriginalDefaults() != tt.isOriginal || z.ProtectSessions == tt.isOriginal || z.Anonymous != tt.anonymous {
 			t.Errorf("%s: got %v and %+v, want %+v", name, c.HasOriginalDefaults(), z, tt)
 		}
+		if z := c.Zone("external"); z.StrictTopics || z.StrictMessages == tt.isOriginal {
+			t.Errorf("%s: got strict topics %t and strict messages %t", name, z.StrictTopics, z.StrictMessages)
+		}
 	}
 }
 

@@ -21,14 +21,16 @@ type Zone struct {
 	ClientAttributes     string
 	EnableACL            bool
 	ACLWideFilters       bool
+	ACLSuspendFilters    bool
 	EnableBan            bool
 	EnableStats          bool
 	ACLDisconnect        bool  // acl_deny_action = disconnect
 	MaxPacketSize        int64 // bytes
 	MaxPayloadSize       int64 // bytes; 0 is no limit
 	StrictTopics         bool
-	MaxClientIDLen       int // bytes
-	MaxTopicLevels       int // 0 is no limit
+	StrictMessages       bool // strict_topics = auto
+	MaxClientIDLen       int  // bytes
+	MaxTopicLevels       int  // 0 is no limit
 	MaxQoS               int
 	MaxTopicAlias        int
 	RetainAvailable      bool
@@ -81,12 +83,14 @@ func (c *Config) Zone(name string) Zone {
 		ClientAttributes:     c.String(p + "client_attrs"),
 		EnableACL:            c.Bool(p + "enable_acl"),
 		ACLWideFilters:       c.Bool(p + "acl_wide_filters"),
+		ACLSuspendFilters:    c.Bool(p + "acl_suspend_filters"),
 		EnableBan:            c.Bool(p + "enable_ban"),
 		EnableStats:          c.Bool(p + "enable_stats"),
 		ACLDisconnect:        c.String(p+"acl_deny_action") == "disconnect",
 		MaxPacketSize:        c.Bytes(p + "max_packet_size"),
 		MaxPayloadSize:       c.Bytes(p + "max_payload_size"),
 		StrictTopics:         c.Bool(p + "strict_topics"),
+		StrictMessages:       c.IsAuto(p + "strict_topics"),
 		MaxClientIDLen:       c.Int(p + "max_clientid_len"),
 		MaxTopicLevels:       c.Int(p + "max_topic_levels"),
 		MaxQoS:               c.Int(p + "max_qos_allowed"),

@@ -66,17 +66,16 @@ func (e *Engine) WithholdingRule(clientID, topic string) string {
 	return ""
 }
 
-// refuseFilter logs the first filter that the access rules deny c, because an MQTT 3 client often ignores the return code.
-func (c *Conn) refuseFilter(b *Batch, filter string, qos packet.QoS) packet.ReasonCode {
+// logDeniedFilter logs the first filter that the access rules deny c, because the client may ignore the return code or get none.
+func (c *Conn) logDeniedFilter(b *Batch, message, filter string, qos packet.QoS) {
 	if b.unknown != nil || c.loggedRefusal {
-		return packet.NotAuthorized
+		return
 	}
 	if suppressed, ok := mayLog(&b.e.revocation.refusals, b.now); ok {
 		c.loggedRefusal = true
-		b.e.log.Warn("subscription refused by the access rules", "clientid", c.session.clientID, "username", c.username,
+		b.e.log.Warn(message, "clientid", c.session.clientID, "username", c.username,
 			"filter", clipName(filter), "rule", c.subject().nameRefusal(filter, qos), loglimit.Key, suppressed)
 	}
-	return packet.NotAuthorized
 }
 
 // nameRefusal names what has just denied a filter. No lock is held.

@@ -233,7 +233,8 @@ type subscribeProgress struct {
 	reason string         // why that has failed
 	advice string         // for the event of a refused filter, and not for the client
 
-	awaitsCuts bool // the session is still arriving, so the filter has to wait
+	awaitsCuts  bool // the session is still arriving, so the filter has to wait
+	isSuspended bool // the rules deny the filter, so it is granted only under Zone.ACLSuspendFilters
 }
 
 // postponeSubscribe is like postponePublish, but for a SUBSCRIBE whose progress is x. Decoding has already copied

@@ -18,6 +18,7 @@ import (
 
 // A subscription that the access rules no longer allow is suspended. It keeps its route and its record, so that it can work again at
 // once. Meanwhile it matches no message, has no grant, and counts as offline in its share group. A replay keeps its position.
+// With Zone.ACLSuspendFilters, a SUBSCRIBE can add a subscription in that state.
 
 // A standing is what the access rules have made of a subscription.
 type standing uint8
@@ -76,6 +77,11 @@ func (s *Session) noteStanding(u *sub) {
 
 // setSuspended changes what u matches. The session's subMu is held.
 func (r *router) setSuspended(u *sub, on bool) {
+	if was := u.isSuspended(); on && !was {
+		u.countSysReader(-1)
+	} else if was && !on {
+		u.countSysReader(1)
+	}
 	switch g := u.group; {
 	case u.reader != nil:
 		u.suspended.Store(on)

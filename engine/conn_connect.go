@@ -543,7 +543,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	c.shaped = c.mountpoint != "" || c.aliasMaxOut > 0 || c.link != nil
 	c.expiry = c.sessionExpiry(p, z)
 	var w *will
-	if p.Will != nil {
+	if p.Will != nil && c.screenWillTexts(b, ClientName{r.ClientID, r.Username, r.HasUsername}, *p.Will) == packet.Success {
 		w = c.newWill(p.Will, r)
 		// The login's rules and attributes are not persisted, so a will that they deny must not be stored or sent to another node.
 		w.local = c.loginDenies(w, func() ClientInfo { return c.describeAdmitted(hs) }) || c.attributesDeny(b, hs, w)

@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
-	"sync/atomic"
-	"unicode"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
-	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
@@ -28,6 +25,7 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	}
 	b.counts[PacketsPublishReceived]++
 	b.counts[MessagesReceived]++
+	b.counts[PayloadReceived] += int64(len(p.Payload))
 	b.counts[MessagesQoS0Received+2*Metric(p.QoS)]++
 	z := c.zone.load()
 	if c.version == packet.V5 {
@@ -86,10 +84,14 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	if z.MaxTopicLevels > 0 && levels(en.topic)-c.mounted > z.MaxTopicLevels {
 		return c.rejectTopic(b, p)
 	}
-	if !en.isPortable && !c.acceptsTopic(z, en) {
-		return c.rejectTopic(b, p)
+	if !en.isPortable && !c.acceptsTopic(b, z, en) {
+		if z.StrictTopics {
+			return c.rejectTopic(b, p)
+		}
+		// An MQTT 3 publisher stays connected, because it would send the message again, ahead of all its later ones.
+		return c.rejectBecause(b, p, packet.TopicNameInvalid, unportableTopicText)
 	}
-	if z.StrictTopics && !hasPortableProperties(p.Properties) {
+	if len(p.Properties) > 0 && !c.acceptsProperties(b, z, p.Properties) {
 		return c.rejectBecause(b, p, packet.ImplementationSpecificError, unportablePropertyText)
 	}
 	if z.MaxPayloadSize > 0 && len(p.Payload) > z.MaxPayloadSize {
@@ -432,34 +434,6 @@ func (c *Conn) reportRejection(b *Batch, code packet.ReasonCode, why string) {
 // publishedQoS0 is the lowest bit of Conn.published.
 const publishedQoS0 = 1
 
-// The code below enforces Zone.StrictTopics and Zone.MaxPayloadSize.
-
-// isPortable reports whether every client must accept a text. Section 1.5.4 of MQTT 5.0 lets a receiver treat a control character or
-// a noncharacter as a malformed packet, and libmosquitto does so again at each reconnection.
-func isPortable[T string | []byte](text T) bool {
-	for i := range len(text) {
-		if text[i] < ' ' || text[i] > '~' {
-			return !strings.ContainsFunc(string(text[i:]), func(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Noncharacter_Code_Point, r) })
-		}
-	}
-	return true
-}
-
-// hasPortableProperties is isPortable for the texts in the properties of a message.
-func hasPortableProperties(p packet.Properties) bool {
-	if len(p) == 0 {
-		return true
-	}
-	for name, value := range p.User() {
-		if !isPortable(name) || !isPortable(value) {
-			return false
-		}
-	}
-	return isPortable(p.ContentType()) && isPortable(p.ResponseTopic())
-}
-
-const unportablePropertyText = "a property has a control character or a noncharacter, and the zone has strict_topics"
-
 // CheckContent returns an error if Zone.StrictTopics or Zone.MaxPayloadSize of the default zone rejects a message. It is for the messages
 // that a connector receives from another broker, because a connector has no zone. name replaces the topic of p.
 func (e *Engine) CheckContent(name string, p *packet.Publish) error {
@@ -472,17 +446,6 @@ func (e *Engine) CheckContent(name string, p *packet.Publish) error {
 	return nil
 }
 
-// acceptsTopic reports whether the client may publish the characters of a topic.
-func (c *Conn) acceptsTopic(z *Zone, en *topicEntry) bool {
-	if en.isPortable = isPortable(en.topic); en.isPortable {
-		return true
-	}
-	if !z.StrictTopics {
-		c.reportUnportable(c.session.clientID, en.topic)
-	}
-	return !z.StrictTopics
-}
-
 // rejectPayload drops a message whose payload exceeds the zone's limit. Its publisher stays connected, because it would send the message again.
 func (c *Conn) rejectPayload(b *Batch, p *packet.Publish, z *Zone) Next {
 	key := "zone." + c.zone.Load().name + ".max_payload_size"
@@ -491,33 +454,4 @@ func (c *Conn) rejectPayload(b *Batch, p *packet.Publish, z *Zone) Next {
 			"size", len(p.Payload), "limit", z.MaxPayloadSize, "key", key, loglimit.Key, suppressed)
 	}
 	return c.rejectBecause(b, p, packet.ImplementationSpecificError, "the payload exceeds "+key)
-}
-
-// unportableTopics keeps the alarm about accepted topics that some clients reject.
-type unportableTopics struct {
-	summary atomic.Pointer[string] // of the first such topic since the last tick
-	clearAt int64                  // guarded by Engine.stepping; 0 while the alarm is not raised
-}
-
-// reportUnportable leaves the alarm to the next tick, because raising it publishes a message.
-func (c *Conn) reportUnportable(clientID, name string) {
-	if u := &c.l.e.unportable; u.summary.Load() == nil {
-		zone := c.zone.Load().name
-		if c.l.outbox != nil { // see CheckContent
-			zone = DefaultZoneName
-		}
-		u.summary.Store(new(fmt.Sprintf("The client %q has used the topic %q. Subscribers that use libmosquitto fail when they receive it. "+
-			"To reject such topics, turn on zone.%s.strict_topics.", clipName(clientID), clipName(name), zone)))
-		c.l.e.resumeTicks()
-	}
-}
-
-func (u *unportableTopics) tick(e *Engine, now int64) {
-	if summary := u.summary.Swap(nil); summary != nil {
-		u.clearAt = now + int64(alarm.UnportableTopic.Lifetime)
-		e.alarms.Update(alarm.UnportableTopic.New(*summary))
-	} else if u.clearAt != 0 && now > u.clearAt {
-		u.clearAt = 0
-		e.alarms.Clear(alarm.UnportableTopic.ID())
-	}
 }

@@ -204,3 +204,63 @@ func TestMaxKeepAlive(t *testing.T) {
 		}
 	}
 }
+
+func TestStrictMessagesEndsNoConnection(t *testing.T) {
+	const text = "a\r"
+	var none packet.Properties
+	publish := func(name string, qos packet.QoS, properties packet.Properties) func(*client) packet.ReasonCode {
+		return func(device *client) packet.ReasonCode {
+			p := pub(name, "x", qos, 1)
+			p.Properties = properties
+			device.say(p)
+			return device.fetch([]packet.Type{1: packet.TypePuback, 2: packet.TypePubrec}[qos]).Code
+		}
+	}
+	for name, c := range map[string]struct {
+		version packet.Version
+		will    *packet.Will
+		act     func(*client) packet.ReasonCode
+		want    packet.ReasonCode
+	}{
+		"topic":            {packet.V5, nil, publish(text, 1, nil), packet.TopicNameInvalid},
+		"MQTT 3 and QoS 1": {packet.V311, nil, publish(text, 1, nil), packet.Success},
+		"MQTT 3 and QoS 2": {packet.V311, nil, publish(text, 2, nil), packet.Success},
+		"user property":    {packet.V5, nil, publish("t", 1, none.AddUser("a", text)), packet.ImplementationSpecificError},
+		"response topic":   {packet.V5, nil, publish("t", 2, none.AddResponseTopic("\uffff")), packet.ImplementationSpecificError},
+		"filter":           {packet.V5, nil, func(device *client) packet.ReasonCode { return device.subscribeCode(text) }, packet.TopicFilterInvalid},
+		"will's topic":     {version: packet.V311, will: &packet.Will{Topic: text}},
+		"will's property":  {version: packet.V5, will: &packet.Will{Topic: "w", Properties: none.AddContentType(text)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, zone(func(z *Zone) { z.StrictMessages = true }))
+			hub := w.connect(packet.V5, "hub")
+			hub.subscribe("#", 0)
+			device := w.connect(c.version, "device\x01", func(p *packet.Connect) { p.Will, p.HasUsername, p.Username = c.will, true, text })
+			if c.act != nil {
+				if got := c.act(device); got != c.want {
+					t.Errorf("got %v, want %v", got, c.want)
+				}
+			}
+			if m := w.e.Metrics(); m[PublishError]+m[SubscribeError]+m[MessagesDropped] != 1 {
+				t.Errorf("got %d and %d errors and %d drops, want one in all", m[PublishError], m[SubscribeError], m[MessagesDropped])
+			}
+			device.say(pub("later", "x", 0, 0))
+			device.hangUp()
+			w.pass(time.Second)
+			hub.expect("later", "x", 0)
+			hub.silent()
+			alarms := w.e.Alarms().List()
+			if len(alarms) != 1 || !strings.Contains(alarms[0].Summary, `"device\x01"`) || !strings.Contains(alarms[0].Summary, "zone.external.strict_topics = off") {
+				t.Errorf("got the alarms %v", alarms)
+			}
+		})
+	}
+}
+
+func TestStrictMessagesCoversTheMountpointOfAWill(t *testing.T) {
+	w := newWorld(t, zone(func(z *Zone) { z.StrictMessages, z.Mountpoint = true, "%c/" }))
+	w.connect(packet.V5, "a\r", func(p *packet.Connect) { p.Will = &packet.Will{Topic: "w", Payload: []byte("x"), Retain: true} }).hangUp()
+	if w.e.RetainedOf("a\r/w") != nil {
+		t.Error("the will was published")
+	}
+}

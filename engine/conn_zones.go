@@ -46,9 +46,6 @@ func (c *Conn) applyZones(hs *handshake, d *Decision) packet.ReasonCode {
 			return code
 		}
 	}
-	if w := hs.connect.Will; w != nil && !isPortable(w.Topic) {
-		c.reportUnportable(r.ClientID, w.Topic)
-	}
 	return packet.Success
 }
 

@@ -237,8 +237,8 @@ func (s *Session) putSub(b *Batch, u, old *sub) {
 
 // repeats reports whether u replaces old without changing its stored form. The session's mu is held.
 func (u *sub) repeats(old *sub) bool {
-	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil && !old.needsCheck() &&
-		old.assigned == u.assigned && old.parts() == u.parts()
+	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil &&
+		old.standing() == u.standing() && old.assigned == u.assigned && old.parts() == u.parts()
 }
 
 // record returns the stored form of u. The session's mu is held.

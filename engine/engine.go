@@ -184,7 +184,7 @@ type Engine struct {
 	overflows                        monitor.Overflows
 	windowBackoffs                   inflight.Backoffs
 	failureLogs                      failureLogs
-	unportable                       unportableTopics
+	unportable                       unportableTexts
 	misnamed                         loglimit.Limiter // limits the log lines about names that are invalid in a mountpoint
 	delayedFailedLog, delayedFullLog loglimit.Limiter // limit the log lines about delayed messages
 	ctx                              context.Context  // canceled by Close; ends blocking calls and background work

@@ -23,7 +23,7 @@ var isRoutine = [NumMetrics]bool{
 	PacketsPubcompReceived: true, PacketsPubcompSent: true,
 	MessagesReceived: true, MessagesSent: true, MessagesRetained: true, MessagesUnmatched: true, AccessChecks: true,
 	MessagesQoS0Received: true, MessagesQoS0Sent: true, MessagesQoS1Received: true, MessagesQoS1Sent: true,
-	MessagesQoS2Received: true, MessagesQoS2Sent: true,
+	MessagesQoS2Received: true, MessagesQoS2Sent: true, PayloadReceived: true, PayloadSent: true,
 }
 
 // Scheduler returns the scheduler for the housekeeping of the engine's node. It rests only if Options.MayRest is set.

@@ -72,7 +72,8 @@ type Settings struct {
 	SysInterval      time.Duration // interval of the $SYS topics; 0 disables them
 	SysHeartbeat     time.Duration // interval of the $SYS uptime and datetime topics; 0 disables them
 	SysNames         SysNames      // additional names for some $SYS metrics
-	SysMosquitto     bool          // also publish mosquitto's topics under $SYS/broker/
+	SysMosquitto     bool          // publish mosquitto's topics under $SYS/broker/
+	NoSysEMQ         bool          // publish nothing under $SYS/brokers
 	SharedStrategy   SharedStrategy
 	QueueHighMark    float64 // fraction of a queue's limit that raises queue_high_watermark.{clientid}
 	QueueLowMark     float64 // fraction at which that alarm is cleared
@@ -164,8 +165,10 @@ type Zone struct {
 	// ACLWideFilters grants a filter that the access rules deny as a whole, if allow rules overlap it. The subscription gets only the
 	// topics that they allow. It has no effect with Settings.ACLWholeFilters.
 	ACLWideFilters bool
-	EnableBan      bool
-	ACLDenyAction  DenyAction // empty means Settings.ACLDenyAction
+	// ACLSuspendFilters grants a filter that the access rules deny, as a suspended subscription. A replay is still refused.
+	ACLSuspendFilters bool
+	EnableBan         bool
+	ACLDenyAction     DenyAction // empty means Settings.ACLDenyAction
 	// DenyActionCoversSubscribe applies the deny action to a denied SUBSCRIBE too, as EMQX 4 and 5 do.
 	DenyActionCoversSubscribe bool
 	// SkipAuthenticators makes every client of the zone's listeners anonymous, unless it uses an AuthMethod or a certificate login.
@@ -184,6 +187,7 @@ type Zone struct {
 	Mountpoint           string            // prefix of all topics and filters; %c is the client ID and %u the username
 	StrictMode           bool              // reject violations of the standard that brokers commonly tolerate
 	StrictTopics         bool              // reject control characters and noncharacters in topics, filters, names and the properties of messages
+	StrictMessages       bool              // like StrictTopics, but with an alarm, and without refusing or ending a connection
 	Lenient              bool              // accept some malformed MQTT 3.x packets; see packet.Connect
 	RefusedLogin         packet.ReasonCode // reason code for every rejected login; 0 uses the authenticator's code
 	IgnoreLoopDeliver    bool              // treat every subscription as No Local

@@ -163,8 +163,13 @@ func (a *Alarms) publish(al Alarm, what string) {
 		a.e.log.Error("alarm not published", "id", al.ID, "err", err)
 		return
 	}
-	// The ID may include a client ID, which may contain wildcard characters.
-	id := strings.NewReplacer("+", "_", "#", "_").Replace(al.ID)
+	// The ID may include a client ID, which may contain characters that a topic must not have.
+	id := strings.Map(func(r rune) rune {
+		if r == '+' || r == '#' || IsUnportable(r) {
+			return '_'
+		}
+		return r
+	}, al.ID)
 	a.e.publishSys("alarms/"+id+"/"+what, payload, false)
 }
 

@@ -22,6 +22,8 @@ type ClientEvent struct {
 	Text   string            // optional detail from the client, the operating system or the rejecting plugin
 	Topic  string            // the rejected topic or filter
 	Login  LoginFacts        // for ClientCame
+	// IsGranted says that the client has got a success for a denied filter; see Zone.ACLSuspendFilters.
+	IsGranted bool
 }
 
 // LoginFacts is what access decisions need to know about a login, besides the client's names and address.

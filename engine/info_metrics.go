@@ -106,6 +106,8 @@ const (
 	RetainedUntracked        // outdated retained values that were sent while too many others awaited their correction
 	InputDropped             // messages that were read, and dropped because the engine ended their publisher's connection
 	MessagesWithheld         // deliveries whose topic an access rule hides from the subscriber; not in MessagesDropped
+	PayloadReceived          // bytes of the payloads of MessagesReceived
+	PayloadSent              // bytes of the payloads of MessagesSent
 	NumMetrics
 )
 
@@ -138,6 +140,7 @@ var metricNames = [NumMetrics]string{
 	"limits/replays_rejected",
 	"messages/unconfirmed", "subscriptions/unconfirmed", "subscriptions/refused", "retained/incomplete", "messages/order_abandoned",
 	"sessions/takeovers_forced", "messages/postponed", "retained/untracked", "input/dropped", "messages/withheld",
+	"payload/received", "payload/sent",
 }
 
 // Name returns the metric's name in the style of EMQ X 3.0, such as "packets/publish/received". Metrics from EMQ X 3.2

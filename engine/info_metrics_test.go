@@ -19,6 +19,7 @@ func TestMetrics(t *testing.T) {
 			if m == BytesReceived || m == BytesSent {
 				continue
 			}
+			moved[PayloadReceived], moved[PayloadSent] = moved[MessagesReceived], moved[MessagesSent] // each payload has one byte
 			if d := now[m] - before[m]; d != moved[m] {
 				t.Errorf("%s: %s moved by %d, want %d", name, m.Name(), d, moved[m])
 			}

@@ -3,25 +3,36 @@ package engine
 import (
 	"fmt"
 	"math"
+	"runtime/metrics"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
 // sysTopics is the state of the periodic $SYS topics. mu guards the schedule and the last values. It is held during a publication,
 // so a caller must hold no lock that a publication takes.
 type sysTopics struct {
-	subscriptions atomic.Int64 // to filters under $SYS
+	subscriptions atomic.Int64 // to filters under $SYS, without the suspended ones
 
 	mu                sync.Mutex
 	due, heartbeatDue int64 // 0 before the first publication
+	hasRetainedEMQ    bool  // the retained topics under $SYS/brokers exist
 	mosquitto         mosquittoSys
 }
 
-// publishSys publishes a message under $SYS/brokers/{node}/.
+// emqRoot is the root of EMQ's topics.
+const emqRoot = "$SYS/brokers"
+
+func (e *Engine) emqTopic(name string) string { return emqRoot + "/" + e.node + "/" + name }
+
+// publishSys publishes a message under $SYS/brokers/{node}/, unless those topics are off.
 func (e *Engine) publishSys(name string, payload []byte, retain bool) {
-	e.publishOwn("$SYS/brokers/"+e.node+"/"+name, payload, retain)
+	if !e.settings.Load().NoSysEMQ {
+		e.publishOwn(e.emqTopic(name), payload, retain)
+	}
 }
 
 func (e *Engine) publishOwn(name string, payload []byte, retain bool) {
@@ -33,6 +44,14 @@ func (e *Engine) publishOwn(name string, payload []byte, retain bool) {
 	}
 }
 
+// countSysReader counts u if its filter is under $SYS, after it has begun (d = 1) or ceased (d = -1) to receive messages.
+func (u *sub) countSysReader(d int32) {
+	if u.node != nil && topic.IsSys(u.node.filter) {
+		u.s.e.sys.subscriptions.Add(int64(d))
+		u.s.e.resumeTicks()
+	}
+}
+
 // nextDeadline returns when the next topics are due. A resting node publishes them only with its polls, unless they have a reader.
 func (t *sysTopics) nextDeadline(e *Engine) int64 {
 	next, s := int64(math.MaxInt64), e.settings.Load()
@@ -41,7 +60,7 @@ func (t *sysTopics) nextDeadline(e *Engine) int64 {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s.SysHeartbeat > 0 {
+	if s.SysHeartbeat > 0 && !s.NoSysEMQ {
 		next = t.heartbeatDue
 	}
 	if s.SysInterval > 0 {
@@ -74,17 +93,34 @@ func (t *sysTopics) publishDue(e *Engine, now int64) {
 	if !s.SysMosquitto || s.SysInterval <= 0 {
 		t.mosquitto.stop(e)
 	}
+	if s.NoSysEMQ && t.hasRetainedEMQ {
+		t.hasRetainedEMQ = false
+		for _, name := range []string{emqRoot, e.emqTopic("version"), e.emqTopic("sysdescr")} {
+			e.CleanRetained(name)
+		}
+	}
 	if s.SysInterval <= 0 || now < t.due {
 		return
 	}
 	t.due = now + int64(s.SysInterval)
-	e.publishOwn("$SYS/brokers", []byte(e.node), true)
+	if !s.NoSysEMQ {
+		t.hasRetainedEMQ = true
+		e.publishEMQMetrics(s.SysNames)
+	}
+	if s.SysMosquitto {
+		t.mosquitto.publish(e, now)
+	}
+}
+
+// publishEMQMetrics publishes the topics under $SYS/brokers that follow Settings.SysInterval.
+func (e *Engine) publishEMQMetrics(names SysNames) {
+	e.publishOwn(emqRoot, []byte(e.node), true)
 	e.publishSys("version", []byte(e.version), true)
 	e.publishSys("sysdescr", []byte(e.descr), true)
 	publishMetric := func(name string, n int64) {
 		text := strconv.AppendInt(nil, n, 10)
 		e.publishSys(name, text, false)
-		if also := sysNames[s.SysNames][name]; also != "" {
+		if also := sysNames[names][name]; also != "" {
 			e.publishSys(also, text, false)
 		}
 	}
@@ -95,9 +131,6 @@ func (t *sysTopics) publishDue(e *Engine, now int64) {
 	for _, st := range e.Stats().Named() {
 		publishMetric("stats/"+st.Name+"/count", st.Count)
 		publishMetric("stats/"+st.Name+"/max", st.Max)
-	}
-	if s.SysMosquitto {
-		t.mosquitto.publish(e, now)
 	}
 }
 
@@ -156,9 +189,10 @@ const mosquittoPrefix = "$SYS/broker/"
 // mosquittoSys publishes the status topics of mosquitto, for the exporters and dashboards that read them. As in
 // mosquitto, they are retained, and published only when their value changes.
 type mosquittoSys struct {
-	values map[string]string // what each topic has now; nil while the topics are off
-	loads  map[string]*movingAverages
-	at     int64 // the instant of the last publication
+	values  map[string]string // what each topic has now; nil while the topics are off
+	loads   map[string]*movingAverages
+	at      int64 // the instant of the last publication
+	maxHeap int64 // the highest value of heap/current
 }
 
 // loadMinutes are the periods of the moving averages.
@@ -171,7 +205,7 @@ type movingAverages struct {
 }
 
 func (a *movingAverages) update(count int64, elapsed time.Duration) {
-	rate := float64(count-a.count) / elapsed.Minutes()
+	rate := float64(max(count-a.count, 0)) / elapsed.Minutes() // a removed listener takes its count with it
 	for i, period := range loadMinutes {
 		a.perMinute[i] = rate + (a.perMinute[i]-rate)*math.Exp(-elapsed.Minutes()/float64(period))
 	}
@@ -185,6 +219,12 @@ func (p *mosquittoSys) publish(e *Engine, now int64) {
 	}
 	m, st := e.Metrics(), e.Stats()
 	offline, dropped := max(0, st.Sessions.Count-st.Connections.Count), max(0, m[MessagesDropped]-m[MessagesUnmatched])
+	heap := readHeapSize()
+	p.maxHeap = max(p.maxHeap, heap)
+	var sockets int64
+	for _, l := range e.listeners.all() {
+		sockets += l.accepted.Load()
+	}
 	p.set(e, "version", e.descr)
 	p.set(e, "uptime", strconv.FormatInt((now-e.started)/int64(time.Second), 10)+" seconds")
 	for _, x := range []struct {
@@ -198,7 +238,12 @@ func (p *mosquittoSys) publish(e *Engine, now int64) {
 		{"publish/messages/received", "publish/received", m[PacketsPublishReceived]},
 		{"publish/messages/sent", "publish/sent", m[PacketsPublishSent]},
 		{"publish/messages/dropped", "publish/dropped", dropped},
+		{"publish/bytes/received", "", m[PayloadReceived]},
+		{"publish/bytes/sent", "", m[PayloadSent]},
 		{"", "connections", m[PacketsConnect]},
+		{"", "sockets", sockets},
+		{"heap/current", "", heap},
+		{"heap/maximum", "", p.maxHeap},
 		{"clients/connected", "", st.Connections.Count},
 		{"clients/active", "", st.Connections.Count},
 		{"clients/disconnected", "", offline},
@@ -218,6 +263,13 @@ func (p *mosquittoSys) publish(e *Engine, now int64) {
 		}
 	}
 	p.at = now
+}
+
+// readHeapSize returns the bytes of the process's heap objects, including those that the garbage collector has yet to free.
+func readHeapSize() int64 {
+	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	metrics.Read(sample)
+	return int64(sample[0].Value.Uint64())
 }
 
 // setLoad updates and publishes the moving averages of a counter.

@@ -78,10 +78,14 @@ func TestMosquittoSysTopics(t *testing.T) {
 		"version": "Lacewing", "uptime": "61 seconds", "clients/connected": "1", "clients/disconnected": "1", "clients/total": "2",
 		"subscriptions/count": "1", "publish/messages/received": "100", "publish/messages/dropped": "0", "messages/received": "103",
 		"load/publish/received/1min": "63.21", "load/publish/received/15min": "6.45",
+		"publish/bytes/received": "100", "publish/bytes/sent": "0", "load/sockets/1min": "1.26",
 	} {
 		if got[name] != want {
 			t.Errorf("%s: got %q, want %q", name, got[name], want)
 		}
+	}
+	if got["heap/current"] == "" || got["heap/current"] == "0" || got["heap/maximum"] == "" {
+		t.Errorf("got a heap of %q and at most %q", got["heap/current"], got["heap/maximum"])
 	}
 	if versions != 1 {
 		t.Errorf("got the unchanged version %d times, want once", versions)
@@ -90,6 +94,63 @@ func TestMosquittoSysTopics(t *testing.T) {
 	w.pass(time.Second)
 	if w.e.RetainedOf(mosquittoPrefix+"uptime") != nil {
 		t.Error("a value is still retained after the topics were turned off")
+	}
+}
+
+func TestEMQSysTopicsCanBeTurnedOff(t *testing.T) {
+	w := newWorld(t, settings(func(s *Settings) { s.SysInterval, s.SysHeartbeat, s.SysMosquitto = time.Minute, time.Minute, true }))
+	w.pass(time.Second)
+	s := w.e.Settings()
+	s.NoSysEMQ = true
+	testkit.Must(t, w.e.Configure(s))
+	w.pass(time.Second)
+	p := w.connect(packet.V311, "p")
+	p.subscribe("$SYS/brokers/#", 0)
+	w.e.Alarms().Raise(Alarm{ID: "x"})
+	w.pass(time.Minute)
+	p.silent()
+	if m := w.e.RetainedOf(mosquittoPrefix + "uptime"); m == nil || string(m.Payload) == "1 seconds" {
+		t.Errorf("got mosquitto's uptime %v", m)
+	}
+}
+
+func TestAlarmTopicIsPortable(t *testing.T) {
+	w := newWorld(t)
+	p := w.connect(packet.V311, "p")
+	p.subscribe("$SYS/brokers/+/alarms/+/alert", 0)
+	w.e.Alarms().Raise(Alarm{ID: "x.+\r"})
+	if got := string(want[*packet.Publish](p).Topic); got != "$SYS/brokers/n@h/alarms/x.__/alert" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestSuspendedFilterIsNoReaderOfSys(t *testing.T) {
+	w := newWorld(t, zone(func(z *Zone) { z.ACLSuspendFilters = true }), settings(func(s *Settings) { s.ACLNoMatch = Deny }))
+	p := w.connect(packet.V311, "p")
+	decide := func(v Verdict) {
+		s := w.e.Settings()
+		s.ACLNoMatch = v
+		testkit.Must(t, w.e.Configure(s))
+		w.e.CleanACLAll()
+	}
+	recheck := func() {
+		w.e.sessionOf("p").markOutdated(byRules)
+		testkit.Must(t, w.e.RecheckSubscriptions(t.Context()))
+	}
+	subscribe := func() { p.say(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "$SYS/x"}}}) }
+	for i, step := range []struct {
+		verdict Verdict
+		act     func()
+		want    int64
+	}{
+		{Deny, subscribe, 0}, {Deny, subscribe, 0}, {Allow, recheck, 1}, {Deny, recheck, 0}, {Allow, subscribe, 1}, {Deny, subscribe, 0},
+		{Deny, func() { p.say(&packet.Unsubscribe{PacketID: 1, Filters: []string{"$SYS/x"}}) }, 0},
+	} {
+		decide(step.verdict)
+		step.act()
+		if got, jobs := w.e.sys.subscriptions.Load(), len(w.e.revocation.queue.jobs); got != step.want || jobs != 0 {
+			t.Errorf("step %d: got %d readers and %d background checks, want %d and 0", i, got, jobs, step.want)
+		}
 	}
 }
 

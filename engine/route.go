@@ -239,6 +239,9 @@ func (r *router) insert(n, old *sub) {
 			n.group.weigh(old, 1)
 			n.group.weigh(n, old.weight)
 		}
+		if old.isSuspended() && !n.isSuspended() {
+			n.countSysReader(1)
+		}
 		if n.group != nil && old.isSuspended() {
 			n.group.updateAttendance(n)
 			r.announce(n.group)
@@ -311,9 +314,8 @@ func (r *router) count(u *sub, local bool, d int32) {
 			r.row(u.Filter, d > 0)
 		}
 	}
-	if topic.IsSys(node.filter) {
-		u.s.e.sys.subscriptions.Add(int64(d))
-		u.s.e.resumeTicks()
+	if !u.isSuspended() {
+		u.countSysReader(d)
 	}
 	if u.s.kind != kindLink && !u.s.kind.has(isClient) {
 		node.hidden += d

@@ -593,6 +593,7 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 		b.counts[PacketsSent]++
 		b.counts[PacketsPublishSent]++
 		b.counts[MessagesSent]++
+		b.counts[PayloadSent] += int64(len(k.m.Payload))
 		b.counts[MessagesQoS0Sent+2*Metric(qos)]++
 	}
 	c.touch(b)

@@ -210,6 +210,10 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 				}
 			}
 			text = cmp.Or(text, x.at.advice)
+			if x.at.isSuspended && !code.Failed() {
+				x.denied = true
+				c.fireEvent(ClientEvent{Kind: SubscribeRefused, Code: packet.NotAuthorized, Topic: f.Filter, Text: suspensionText, IsGranted: true})
+			}
 			x.at = subscribeProgress{}
 		}
 		if code.Failed() {
@@ -268,7 +272,7 @@ func (z *Zone) checkFilter(sent, filter string, shared bool) packet.ReasonCode {
 	switch rest, local := topic.CutLocal(filter); {
 	case !z.nameFits(filter), z.RejectExclusive && strings.HasPrefix(sent, "$exclusive/"), local && !topic.ValidFilter(rest):
 		return packet.TopicFilterInvalid
-	case z.StrictTopics && !isPortable(sent):
+	case z.RejectsCharacters(sent):
 		return packet.TopicFilterInvalid
 	case !z.WildcardSubscription && topic.HasWildcard(filter):
 		return packet.WildcardSubsNotSupported
@@ -297,6 +301,10 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		return packet.TopicFilterInvalid
 	}
 	if code := z.checkFilter(f.Filter, filter, shared); code.Failed() {
+		if z.RejectsCharacters(f.Filter) {
+			at.reason = unportableFilterText
+			c.reportRejectedText(b, c.zone.Load(), c.session.clientID, "subscription", f.Filter)
+		}
 		return code
 	}
 	x := Subscription{Filter: filter, Share: group, QoS: min(f.QoS, z.MaxQoS), // [MQTT-3.2.2-10]
@@ -328,8 +336,10 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		if b.unknown == nil {
 			c.recheckRefused(b, name())
 		}
-		return c.refuseFilter(b, denied, f.QoS)
+		c.logDeniedFilter(b, "subscription refused by the access rules", denied, f.QoS)
+		return packet.NotAuthorized
 	}
+	denied := "" // the filter that the rules deny
 	parts, ok := c.allowedFilter(b, bare, f.QoS)
 	if !ok {
 		if replay != nil && b.unknown == nil {
@@ -338,12 +348,16 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		if b.unknown == nil && topic.HasWildcard(bare) && c.needsWideFilters(bare, f.QoS) {
 			at.advice = "not authorized: " + WideFiltersHint
 		}
-		return refuse(bare)
+		denied = bare
 	}
 	for _, implied := range b.e.impliedFilters(bare) { // a part is granted only together with its originals
-		if parts == "" && !c.allowed(b, ActionSubscribe, implied, permission.OptionsOf(f.QoS, false)) {
-			return refuse(implied)
+		if denied == "" && parts == "" && !c.allowed(b, ActionSubscribe, implied, permission.OptionsOf(f.QoS, false)) {
+			denied = implied
 		}
+	}
+	// A suspended replay would hold a position, from which a later right would deliver what is denied now.
+	if at.isSuspended = denied != ""; at.isSuspended && (!z.ACLSuspendFilters || replay != nil || b.unknown != nil) {
+		return refuse(denied)
 	}
 	if hooks := b.e.hooks.Load(); len(hooks.subscribe) > 0 {
 		info := c.describe()
@@ -369,8 +383,12 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 			return packet.NotAuthorized
 		}
 		at.hooks, at.next, at.sub = hooks, next, x
+		changed, _ := topic.CutLocal(x.Filter)
+		if at.isSuspended && changed != bare { // later checks would judge another filter than the denied one
+			return refuse(denied)
+		}
 		// The parts were granted for the original filter, and do not apply to another one.
-		if changed, _ := topic.CutLocal(x.Filter); parts != "" && changed != bare {
+		if parts != "" && changed != bare {
 			if parts, ok = c.allowedFilter(b, changed, f.QoS); !ok {
 				return refuse(changed)
 			}
@@ -386,20 +404,27 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 		at.awaitsCuts = true
 		return packet.Success
 	}
-	if topic.IsSys(bare) {
-		b.e.sys.refresh(b.e)
-	}
 	u := newSub(c.session, x)
 	u.storeParts(parts)
+	if at.isSuspended {
+		u.suspended.Store(true)
+		c.recheckRefused(b, u.name)
+		c.logDeniedFilter(b, "subscription granted, but suspended: the access rules deny it", denied, f.QoS)
+	} else if topic.IsSys(bare) {
+		b.e.sys.refresh(b.e)
+	}
 	if _, code := u.s.subscribe(b, c, u, at.replay); code.Failed() {
 		return code
 	}
-	if parts != "" && b.e.hasSources() {
+	if (parts != "" || at.isSuspended) && b.e.hasSources() {
 		c.session.scheduleCheck(laneRefresh) // it starts the polls
 	}
 	if b.e.revocation.revision.Load() != revision { // RecheckSubscriptions may have missed the new subscription
 		c.session.markOutdated(byRules)
 		c.session.scheduleCheck(laneUrgent)
+	}
+	if at.isSuspended { // an active subscription with this name has not been replaced
+		x.QoS = min(x.QoS, cmp.Or(c.session.findSub(u.name), u).QoS)
 	}
 	return packet.ReasonCode(x.QoS) // [MQTT-3.8.4-7]
 }
@@ -435,7 +460,7 @@ func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, cod
 // the session over. replay is set for a replay subscription.
 //
 // s.subMu is held from the first check until the router, the session and the store have u, so no other change sees a part of that.
-// The hooks run afterward.
+// The hooks run afterward, unless u is suspended.
 func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (existed bool, code packet.ReasonCode) {
 	e, x := s.e, u.Subscription
 	s.subMu.Lock()
@@ -446,8 +471,9 @@ func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (e
 	}
 	old := s.subs.get(u.name)
 	existed = old != nil
-	isRepeated := existed && old.Subscription == x
-	if s.kind == kindLink && isRepeated {
+	isRepeated, isSuspended := existed && old.Subscription == x, u.isSuspended()
+	// Only a reconcile may suspend an active subscription, because its queued messages depend on that.
+	if s.kind == kindLink && isRepeated || isSuspended && existed && !old.isSuspended() {
 		s.subMu.Unlock()
 		return true, packet.Success
 	}
@@ -475,7 +501,7 @@ func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (e
 	// [MQTT-3.3.1-9] [MQTT-3.3.1-10] [MQTT-3.3.1-11]
 	isNew := !existed || old.isSuspended()
 	wantsRetained := x.RetainHandling == packet.RetainSend || x.RetainHandling == packet.RetainSendIfNew && isNew
-	feeds := s.kind.has(getsRetained) && replay == nil && x.Share == "" && wantsRetained
+	feeds := s.kind.has(getsRetained) && replay == nil && x.Share == "" && wantsRetained && !isSuspended
 	u.fedHere = feeds || (existed && old.fedHere)
 	if feeds { // see feedAhead
 		s.mu.Lock()
@@ -486,9 +512,12 @@ func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (e
 		s.subState.set(subsCoverQueue, false)
 	}
 	// The grant precedes the route, so that the first message finds the permissions.
-	s.addGrant(u)
+	if !isSuspended {
+		s.addGrant(u)
+	}
 	e.router.insert(u, old) // [MQTT-3.8.4-4]
 	s.subs.put(u)
+	s.noteStanding(u)
 	s.subState.set(subsChanged, true)
 	b.reply.routeVersion = e.links.require(u, existed)
 	b.noteMember(u)
@@ -514,7 +543,7 @@ func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (e
 		e.gaugeRoutes()
 	}
 	s.subMu.Unlock()
-	if !s.kind.has(isClient) {
+	if !s.kind.has(isClient) || isSuspended {
 		return existed, packet.Success
 	}
 

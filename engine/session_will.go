@@ -91,10 +91,10 @@ func (z *Zone) checkWill(w *packet.Will) packet.ReasonCode {
 		return packet.QoSNotSupported
 	case w.Retain && !z.RetainAvailable: // [MQTT-3.2.2-13]
 		return packet.RetainNotSupported
-	case !z.nameFits(w.Topic) || !topic.ValidName(w.Topic), z.StrictTopics && !isPortable(w.Topic):
+	case !z.nameFits(w.Topic) || !topic.ValidName(w.Topic):
 		return packet.TopicNameInvalid
-	case z.StrictTopics && !hasPortableProperties(w.Properties):
-		return packet.ImplementationSpecificError
+	case z.StrictTopics && checkWillTexts(w).Failed():
+		return checkWillTexts(w)
 	case z.MaxPayloadSize > 0 && len(w.Payload) > z.MaxPayloadSize:
 		return packet.PacketTooLarge
 	}
@@ -102,8 +102,8 @@ func (z *Zone) checkWill(w *packet.Will) packet.ReasonCode {
 }
 
 // SetWill replaces the client's will, or removes it if w is nil. It is for gateways whose protocols allow that, and has
-// the same calling rules as [Conn.Feed]. The error is the [packet.ReasonCode] that a CONNECT with this will would
-// receive, or packet.ProtocolError if the login has not succeeded yet.
+// the same calling rules as [Conn.Feed]. The error is the [packet.ReasonCode] for which a CONNECT would be refused or would
+// lose this will, or packet.ProtocolError if the login has not succeeded yet.
 func (c *Conn) SetWill(w *packet.Will) error {
 	if code := c.zone.load().checkWill(w); code != packet.Success {
 		return code
@@ -114,6 +114,13 @@ func (c *Conn) SetWill(w *packet.Will) error {
 	c.mu.Unlock()
 	var next *will
 	if ready && w != nil {
+		var code packet.ReasonCode
+		c.Do(func(b *Batch) {
+			code = c.screenWillTexts(b, ClientName{c.session.clientID, c.username, c.hasUsername}, *w)
+		})
+		if code.Failed() {
+			return code
+		}
 		next = c.newWill(w, &ConnectRequest{ClientID: c.session.clientID, Username: c.username, HasUsername: c.hasUsername})
 		next.local = c.loginDenies(next, c.describe)
 		if v := e.hooks.Load().early; v != nil && !next.local {

@@ -36,7 +36,7 @@ func engineSettings(cfg *config.Config) engine.Settings {
 	s.AckDelay = cfg.Duration("store.ack_delay")
 	s.SysInterval = cfg.Duration("broker.sys_interval")
 	s.SysHeartbeat = cfg.Duration("broker.sys_heartbeat")
-	s.SysMosquitto = cfg.Bool("broker.sys_mosquitto")
+	s.SysMosquitto, s.NoSysEMQ = cfg.Bool("broker.sys_mosquitto"), !cfg.Bool("broker.sys_emq")
 	if cfg.String("compat.release") == string(config.Release2) {
 		s.SysNames = engine.SysNames23
 	}
@@ -92,9 +92,9 @@ func zone(c config.Zone) engine.Zone {
 		z.Newcomers = engine.AllNewcomers
 	}
 	z.SkipAuthenticators, z.Authenticators, z.ClientAttributes = !c.EnableAuthn, c.AuthPlugins, c.ClientAttributes
-	z.EnableACL, z.ACLWideFilters = c.EnableACL, c.ACLWideFilters
+	z.EnableACL, z.ACLWideFilters, z.ACLSuspendFilters = c.EnableACL, c.ACLWideFilters, c.ACLSuspendFilters
 	z.EnableBan = c.EnableBan
-	z.StrictTopics, z.MaxPayloadSize = c.StrictTopics, int(c.MaxPayloadSize)
+	z.StrictTopics, z.StrictMessages, z.MaxPayloadSize = c.StrictTopics, c.StrictMessages, int(c.MaxPayloadSize)
 	z.HideFigures = !c.EnableStats
 	z.ACLDenyAction = engine.DenyIgnore
 	if c.ACLDisconnect {

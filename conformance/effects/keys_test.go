@@ -337,6 +337,17 @@ func TestUnlistedQueueKeys(t *testing.T) {
 	}
 }
 
+func TestStrictTopicsRejectsByDefault(t *testing.T) {
+	w, _ := hotNode(t)
+	if got := w.publishes("t/a\r"); got != code(0x90) {
+		t.Errorf("by default: got %s, want %s", got, code(0x90))
+	}
+	w.set("zone.external.strict_topics", "off")
+	if got := w.publishes("t/a\r"); got != code(0x10) {
+		t.Errorf("with off: got %s, want %s", got, code(0x10))
+	}
+}
+
 func code(n byte) string { return fmt.Sprintf("code %d", n) }
 
 // logged says whether the log tells of something that is for debugging only.

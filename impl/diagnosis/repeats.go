@@ -170,7 +170,7 @@ func (h *activity) happened(ev engine.ClientEvent) {
 			h.peers.note(ev.Peer.Addr().Unmap().String(), now, &ev)
 		}
 	case engine.PublishRefused, engine.SubscribeRefused:
-		if ev.Code == packet.NotAuthorized {
+		if ev.Code == packet.NotAuthorized && !ev.IsGranted {
 			h.deniedTopics.note(id, now, &ev)
 		}
 	}

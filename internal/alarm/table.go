@@ -17,10 +17,10 @@ var (
 		Advice:  "`mqtt.mqueue.high_watermark`, the outbox's `queue.max_len`, `cluster.link.max_queue_bytes`",
 	})
 	UnportableTopic = declare("unportable_topic", Definition{
-		Severity: Warning, Title: "A client uses a topic that other clients reject",
+		Severity: Warning, Title: "A client sends text that other clients reject",
 		Lifetime: time.Hour,
-		Cause:    "Within the last hour, a topic with a control character or a noncharacter was accepted. Subscribers that use libmosquitto fail on it.",
-		Advice:   "Fix the client that the alarm names, or turn on `zone.NAME.strict_topics`",
+		Cause:    "Within the last hour, a client has sent a topic, a filter or a property with a control character or a noncharacter. Subscribers that use libmosquitto fail on it. The alarm says whether it was rejected.",
+		Advice:   "Fix the client that the alarm names, or change `zone.NAME.strict_topics`",
 	})
 	RetainedLimit = declare("retained_limit", Definition{
 		Severity: Warning, Title: "Retained messages exceed this node's limits",

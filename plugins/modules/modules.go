@@ -34,7 +34,7 @@ func Descriptor() plugins.Descriptor {
 var keys = []config.Key{
 	{
 		Name: "module.presence", Type: config.Flag, Default: "on", Plugin: "modules",
-		Doc: "Whether to publish a JSON message to $SYS/brokers/{node}/clients/{clientid}/connected or .../disconnected when a client connects or disconnects.",
+		Doc: "Whether to publish a JSON message to $SYS/brokers/{node}/clients/{clientid}/connected or .../disconnected when a client connects or disconnects. It has no effect while broker.sys_emq is off.",
 	},
 	{
 		Name: "module.presence.qos", Type: config.Integer, Default: "1", Max: 2, Plugin: "modules",

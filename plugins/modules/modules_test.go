@@ -85,3 +85,20 @@ func TestRewriteRunsWhileSettingsChange(t *testing.T) {
 	c.Publish("x/1", "unchanged", false)
 	c.Want("x/1", "unchanged")
 }
+
+func TestPresenceIsOffWithEMQTopics(t *testing.T) {
+	b := plugintest.Start(t, Descriptor())
+	watch := b.Connect(plugintest.Anonymous("watch"))
+	watch.Subscribe("$SYS/brokers/+/clients/#")
+	for _, id := range []string{"hidden", "shown"} {
+		s := b.Engine.Settings()
+		s.NoSysEMQ = id == "hidden"
+		if err := b.Engine.Configure(s); err != nil {
+			t.Fatal(err)
+		}
+		b.Connect(plugintest.Anonymous(id))
+	}
+	if got, want := string(watch.Message().Topic), "$SYS/brokers/"+plugintest.Node+"/clients/shown/connected"; got != want {
+		t.Errorf("got a message on %s, want %s", got, want)
+	}
+}

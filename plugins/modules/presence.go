@@ -2,6 +2,7 @@ package modules
 
 import (
 	"encoding/json"
+	"net/url"
 	"strings"
 	"time"
 
@@ -49,7 +50,7 @@ type disconnectedBody struct {
 
 func (p presence) connected(c engine.ClientInfo) {
 	topic := p.topic(c.ClientID, "connected")
-	if !p.engine.HasReceivers(topic) {
+	if !p.hasReceivers(topic) {
 		return
 	}
 	p.publish(topic, connectedBody{
@@ -62,7 +63,7 @@ func (p presence) connected(c engine.ClientInfo) {
 
 func (p presence) disconnected(c engine.ClientInfo, reason string) {
 	topic := p.topic(c.ClientID, "disconnected")
-	if !p.engine.HasReceivers(topic) {
+	if !p.hasReceivers(topic) {
 		return
 	}
 	p.publish(topic, disconnectedBody{
@@ -93,7 +94,7 @@ func newBody4(c engine.ClientInfo) body4 {
 
 func (p presence) connected4(c engine.ClientInfo) {
 	topic := p.topic(c.ClientID, "connected")
-	if !p.engine.HasReceivers(topic) {
+	if !p.hasReceivers(topic) {
 		return
 	}
 	s, _ := p.engine.Session(c.ClientID) // zero if the session has ended already
@@ -108,7 +109,7 @@ func (p presence) connected4(c engine.ClientInfo) {
 
 func (p presence) disconnected4(c engine.ClientInfo, reason string) {
 	topic := p.topic(c.ClientID, "disconnected")
-	if !p.engine.HasReceivers(topic) {
+	if !p.hasReceivers(topic) {
 		return
 	}
 	b := newBody4(c)
@@ -119,11 +120,31 @@ func (p presence) disconnected4(c engine.ClientInfo, reason string) {
 	}{b, b.Timestamp, backend.ReasonInEMQX(&c, reason)})
 }
 
-// inTopic escapes the wildcard characters of a client ID for use in a topic name. The body has the unescaped ID.
-var inTopic = strings.NewReplacer("+", "%2B", "#", "%23")
+// escapeID percent-encodes the characters of a client ID that a topic name must not have, or on which a subscriber may fail. The body
+// has the unescaped ID.
+func escapeID(id string) string {
+	needsEscape := func(r rune) bool { return r == '+' || r == '#' || engine.IsUnportable(r) }
+	if !strings.ContainsFunc(id, needsEscape) {
+		return id
+	}
+	var escaped strings.Builder
+	for _, r := range id {
+		if needsEscape(r) {
+			escaped.WriteString(url.QueryEscape(string(r)))
+		} else {
+			escaped.WriteRune(r)
+		}
+	}
+	return escaped.String()
+}
+
+// hasReceivers reports whether a message on the topic is worth encoding.
+func (p presence) hasReceivers(topic string) bool {
+	return p.engine.HasReceivers(topic) && !p.engine.Settings().NoSysEMQ
+}
 
 func (p presence) topic(clientID, event string) string {
-	return "$SYS/brokers/" + p.node + "/clients/" + inTopic.Replace(clientID) + "/" + event
+	return "$SYS/brokers/" + p.node + "/clients/" + escapeID(clientID) + "/" + event
 }
 
 func (p presence) publish(topic string, body any) {

@@ -87,7 +87,7 @@ func TestRewriteNames(t *testing.T) {
 }
 
 func TestPresenceTopic(t *testing.T) {
-	for id, want := range map[string]string{"a/b": "a/b", "pump#3": "pump%233", "+": "%2B"} {
+	for id, want := range map[string]string{"a/b": "a/b", "pump#3": "pump%233", "+": "%2B", "ä\r\uffff": "ä%0D%EF%BF%BF"} {
 		if got := (presence{node: "n@h"}).topic(id, "connected"); got != "$SYS/brokers/n@h/clients/"+want+"/connected" {
 			t.Errorf("%s: got %q", id, got)
 		}

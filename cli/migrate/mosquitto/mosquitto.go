@@ -130,6 +130,7 @@ func (r *reader) readStandalone(name, text string, f format) error {
 	}
 	if r.grantsWideFilters() {
 		r.set(name, "zone.external.acl_wide_filters", "on")
+		r.set(name, "zone.external.acl_suspend_filters", "on")
 	}
 	return nil
 }

@@ -50,6 +50,7 @@ func TestDenialWithinAFilterIsPlain(t *testing.T) {
 	inv := read(t, tree(t, files{"acl": "user u\ntopic a/#\ntopic deny a/key/#\n"}), "acl")
 	equal(t, "rows", counted(inv, inventory.Rules, inventory.Changed, "is stricter"), 0)
 	equal(t, "wide filters", inv.Settings["zone.external.acl_wide_filters"], "on")
+	equal(t, "denied filters", inv.Settings["zone.external.acl_suspend_filters"], "on")
 	equal(t, "a/#", rulesOf(t, inv).Authorize(info("u", "c"), engine.ActionSubscribe, "a/#"), engine.Allow)
 }
 

@@ -84,7 +84,11 @@ func (r *reader) limits(zones []string) {
 	r.set("client IDs of any length", "mqtt.max_clientid_len", "65535")
 	r.set("round-robin shared subscriptions", "broker.shared_subscription_strategy", "round_robin")
 	r.set("sys_interval", "broker.sys_interval", cmp.Or(seconds(g.word("sys_interval")), "10s"))
-	r.setApproximate("$SYS topics", "broker.sys_mosquitto", "true", "the topics about the heap, the message store and sockets are not published")
+	r.setApproximate("$SYS topics", "broker.sys_mosquitto", "true", "the topics about the message store are not published")
+	// The cluster of a migration may have readers of EMQ's topics, and so has a node whose operator has turned module.presence on.
+	if s := r.start; s != nil && !(s.own.IsSet("module.presence") && s.own.Bool("module.presence")) {
+		r.set("no other $SYS topics", "broker.sys_emq", "off")
+	}
 
 	inflight, queue := r.limit("max_inflight_messages", 20), r.limit("max_queued_messages", 1000)
 	r.inv.Queues = map[string]inventory.Queue{}
@@ -101,6 +105,7 @@ func (r *reader) limits(zones []string) {
 		key := "zone." + zone + "."
 		if r.grantsWideFilters() {
 			r.set("acl_file", key+"acl_wide_filters", "on")
+			r.set("acl_file", key+"acl_suspend_filters", "on")
 		}
 		r.set("texts without control characters", key+"strict_topics", "on")
 		if size := min(r.limit("message_size_limit", 0), packet.MaxRemaining); size > 0 {

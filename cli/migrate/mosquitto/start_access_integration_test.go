@@ -119,12 +119,14 @@ func TestStartWithClientCertificates(t *testing.T) {
 // The prefixes that mosquitto does not have must not lead around the rules.
 func TestStartChecksTheTopicAfterAPrefix(t *testing.T) {
 	s := newSite(t)
-	s.write(files{"mosquitto.conf": "allow_anonymous true;acl_file rules", "rules": "topic $delayed/#\ntopic $local/#\ntopic $queue/#\ntopic $replay/#\n"})
+	s.write(files{"mosquitto.conf": "allow_anonymous true;acl_file rules", "rules": "topic $delayed/#\ntopic $local/#\ntopic $queue/#\ntopic $replay/#\ntopic write w\n"})
 	s.runNode()
 	c := s.login("c", "", "")
-	for _, filter := range []string{"$local/t", "$queue/t", "$replay/all/t"} {
-		equal(t, "subscribes to "+filter, c.subscribe(0, packet.Subscription{Filter: filter}), false)
+	for filter, isGranted := range map[string]bool{"$local/w": true, "$queue/w": true, "$replay/all/w": false} {
+		equal(t, "subscribes to "+filter, c.subscribe(0, packet.Subscription{Filter: filter}), isGranted)
 	}
+	equal(t, "publishes w", c.publish("w", "x", packet.Publish{QoS: 1}), true)
+	equal(t, "messages", len(c.received()), 0)
 	for _, name := range []string{"$delayed/1/t", "$delayed/1/$SYS/t"} {
 		equal(t, "publishes "+name, c.publish(name, "x", packet.Publish{QoS: 1}), false)
 	}

@@ -195,21 +195,13 @@ func compareRandomSites(t *testing.T, runNode func(*site), seeds uint64, loads i
 					})
 				}
 				publishAll("retained", true)
-				var refused []func()
 				for i, pair := range clients {
 					if pair[0] == nil {
 						continue
 					}
 					for range 2 {
 						s := packet.Subscription{Filter: d.filter()}
-						// mosquitto grants every filter, so only a later change of the rules could show that a node has refused one.
-						if pair[0].subscribe(0, s); !pair[1].subscribe(0, s) {
-							refused = append(refused, func() {
-								for _, c := range pair {
-									c.ask(&packet.Unsubscribe{PacketID: 1, Filters: []string{s.Filter}})
-								}
-							})
-						}
+						same(cast[i][1]+" subscribes to "+s.Filter, func(side int) any { return pair[side].subscribe(0, s) })
 					}
 					for range 20 {
 						name := d.pick(names...)
@@ -225,9 +217,6 @@ func compareRandomSites(t *testing.T, runNode func(*site), seeds uint64, loads i
 					_ = testkit.Poll(t.Context(), 5*time.Second, testkit.Check(func() bool { return len(pair[1].messages()) >= len(want) })) // compared below
 					same("the messages of "+cast[i][1], func(side int) any { return pair[side].messages() })
 					pair[0].got, pair[1].got, compared = nil, nil, compared+len(want)
-				}
-				for _, unsubscribe := range refused {
-					unsubscribe()
 				}
 			}
 		})

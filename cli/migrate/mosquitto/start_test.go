@@ -20,6 +20,15 @@ func load(t *testing.T, conf string, more files, environ ...string) (*config.Con
 	return config.Load(table, o)
 }
 
+func TestStartHasOnlyMosquittosSysTopics(t *testing.T) {
+	for variable, want := range map[string]bool{"LACEWING_MODULE__PRESENCE=off": false, "LACEWING_MODULE__PRESENCE=on": true, "LACEWING_BROKER__SYS_EMQ=on": true} {
+		t.Run(variable, func(t *testing.T) {
+			cfg, err := load(t, "listener 1", nil, variable)
+			equal(t, fmt.Sprint("EMQ's topics, with ", err), err == nil && cfg.Bool("broker.sys_emq") == want, true)
+		})
+	}
+}
+
 func TestStartRefuses(t *testing.T) {
 	const accept = "LACEWING_COMPAT__ACCEPT_LOSSES="
 	for _, c := range []struct {

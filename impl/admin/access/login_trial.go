@@ -148,6 +148,9 @@ func (s LoginTrial) predictPublish(p *engine.Predictor, z *engine.Zone, sent str
 	if code := z.ForeseePublish(sent, 0, false, 0); code.Failed() {
 		return refuse("limits", fmt.Sprintf("%v: check the topic's wildcards, and the limits of the zone", code))
 	}
+	if z.RejectsCharacters(sent) {
+		return refuse("limits", "the topic has a control character or a noncharacter, which the zone's strict_topics rejects")
+	}
 	e := s.Cluster.Engine
 	c, _ := p.Client()
 	m := engine.Message{Topic: e.MountTopic(c.Mountpoint, sent), From: c.ClientID, Username: c.Username, HasUsername: c.HasUsername, At: time.Now()}

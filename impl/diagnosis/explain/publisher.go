@@ -133,6 +133,10 @@ func (x *Explainer) explainLimits(w *messagePath, c *engine.ClientInfo, z *engin
 		s := w.step(x, api.StepStageLimits, api.StepOutcomeEnds, c.ClientID, format, args...)
 		s.Rule = sprintfPtr("zone.%s.%s", c.Zone, key)
 	}
+	if z.RejectsCharacters(msg.Topic) {
+		say("strict_topics", "the topic has a control character or a noncharacter, which the zone rejects")
+		return
+	}
 	switch code := z.ForeseePublish(msg.Topic, msg.QoS, msg.Retain, msg.Size); code {
 	case packet.Success:
 		w.step(x, api.StepStageLimits, api.StepOutcomePasses, c.ClientID, "the message is within the limits of zone %s", c.Zone)

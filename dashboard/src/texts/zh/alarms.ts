@@ -103,7 +103,7 @@ export default {
 	too_many_processes: '连接已使用文件描述符上限的 80%。达到上限后，新的连接会被拒绝。',
 	unapplied_settings: '节点取代了 EMQX 5 或 6，并忽略了 EMQ 2 或 3 的访问限制。',
 	under_replicated: '部分会话的副本不足：再丢失一个节点可能导致这些会话不可用或丢失。',
-	unportable_topic: '最近一小时内，节点接受了含有控制字符或非字符的主题。使用 libmosquitto 的订阅者收到它时会出错。',
+	unportable_topic: '最近一小时内，有客户端发送了含有控制字符或非字符的主题、过滤器或属性。使用 libmosquitto 的订阅者收到它时会出错。告警会说明它是否已被拒绝。',
 	username_unverified: '有客户端被拒绝访问，因为其登录没有验证它所声明的用户名。请让登录验证用户名，或按客户端 ID 授权。',
 	acl_file_replaced: '集群的访问规则已取代 mosquitto 的 ACL 文件，修改该文件不再生效。',
 	user_hidden: '某个已存储的用户与 mosquitto 密码文件中的用户同名，因此不生效。删除该行后，它的密码将会生效。请删除这个已存储的用户。',

@@ -173,7 +173,7 @@ func (c *Conn) setTimeout(now, due int64) {
 		return
 	}
 	e.setTimer(&c.timer, due)
-	e.watchUntil(due)
+	e.watchUntil(now, due)
 }
 
 // keepAliveTimeout returns how long the client may be silent, in nanoseconds.

@@ -175,3 +175,17 @@ func TestPauseDuringARestTimesOutNobody(t *testing.T) {
 		})
 	}
 }
+
+func TestShortTimeoutRestartsNoKeepAlive(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newRestScene(t)
+		silent := c.connect(packet.V5, "silent", func(p *packet.Connect) { p.KeepAlive = 20 })
+		for range 3 {
+			synctest.Sleep(9900 * time.Millisecond)
+			c.connect(packet.V5, "brief", func(p *packet.Connect) { p.KeepAlive = 1 }).hangUp()
+		}
+		if synctest.Sleep(time.Second); !silent.isClosed() {
+			t.Error("not closed, though silent for 1.5 times the keep alive")
+		}
+	})
+}

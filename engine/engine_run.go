@@ -27,6 +27,7 @@ const (
 type tickPlan struct {
 	at         atomic.Int64 // the instant of the next tick; math.MaxInt64 while it is being planned
 	watchUntil atomic.Int64 // no tick is skipped before this instant; see watchTime
+	watchFrom  atomic.Int64 // the instant at which that watch began
 	isResumed  atomic.Bool  // the next tick is not postponed, or wake has been signaled
 	wake       chan struct{}
 }
@@ -73,10 +74,11 @@ func (e *Engine) Run(ctx context.Context) error {
 func (e *Engine) runTick() {
 	now := e.now()
 	t, last := e.timeline.At(now), e.clock.Load()
-	// While no tick is skipped, a slow tick counts too, because the process may have been suspended during it.
+	// While no tick is skipped, a slow tick counts too, because the process may have been suspended during it. The time before the
+	// watch began may have been a rest.
 	due := e.ticks.at.Load()
 	if last < e.ticks.watchUntil.Load() {
-		due = min(due, last+int64(timerwheel.Tick))
+		due = min(due, max(last, e.ticks.watchFrom.Load())+int64(timerwheel.Tick))
 	}
 	if t-due > int64(stallLimit-timerwheel.Tick) {
 		e.woke.Store(t)
@@ -121,8 +123,11 @@ func (e *Engine) tickBy(deadline int64) {
 	}
 }
 
-// watchUntil makes the engine skip no tick before the given instant.
-func (e *Engine) watchUntil(end int64) {
+// watchUntil makes the engine skip no tick between now and end.
+func (e *Engine) watchUntil(now, end int64) {
+	if e.ticks.watchUntil.Load() <= e.clock.Load() {
+		e.ticks.watchFrom.Store(now)
+	}
 	for until := &e.ticks.watchUntil; ; {
 		if old := until.Load(); old >= end || until.CompareAndSwap(old, end) {
 			break

@@ -100,6 +100,12 @@ func TestStallIsNoSilence(t *testing.T) {
 		if !c.isClosed() {
 			t.Error("not closed, though silent for 1.5 times the keep alive after a stall")
 		}
+		time.Sleep(5 * time.Second)
+		c = w.connect(packet.V5, "brief", func(c *packet.Connect) { c.KeepAlive = 1 })
+		slept.Add(int64(5 * time.Second)) // before the first tick of its watch
+		if time.Sleep(time.Second); c.isClosed() {
+			t.Error("closed within a short keep alive after a stall")
+		}
 		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)

@@ -62,12 +62,12 @@ var ignoredEMQKeys = patterns(`
 	dashboard.listener.*.inet6 dashboard.listener.*.ipv6_v6only
 	listener.api.mgmt.* emqx_stats.enable
 	auth.http.request.retry_times auth.http.request.retry_interval auth.http.request.retry_backoff
-	auth.http.acl_nomatch prometheus.collector.* template.** web.hook.**
+	prometheus.collector.* template.** web.hook.**
 	coap.** lwm2m.** mqtt.sn.** stomp.** psk.**`)
 
 // conflictingEMQKeys mean something different in EMQ, so they are ignored in EMQ files and variables. EMQ's
-// procmem_high_watermark applies to a single Erlang process.
-var conflictingEMQKeys = patterns(`os_mon.procmem_high_watermark`)
+// procmem_high_watermark applies to a single Erlang process, and its auth.http.acl_nomatch has no effect.
+var conflictingEMQKeys = patterns(`os_mon.procmem_high_watermark auth.http.acl_nomatch`)
 
 func patterns(list string) (out [][]string) {
 	for s := range strings.FieldsSeq(list) {

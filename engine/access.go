@@ -212,6 +212,8 @@ type RuleSource interface {
 
 // A TopicSource queries an external server, such as a web service, for each topic. The connection is suspended during
 // the call, and the result is cached according to Settings.ACLCache. Errors are handled as for a RuleSource.
+//
+// If it is also an [AllowList], its Confines is called after each verdict, and says whether Ignore confines the client.
 type TopicSource interface {
 	// AskTopic returns the verdict for one action on one topic. It may block until ctx is done. The verdict is not used
 	// if the error is not nil.

@@ -150,6 +150,41 @@ func TestUpgradeAsksAboutClientsWithoutRows(t *testing.T) {
 	}
 }
 
+func TestUpgradeAsksBeforeItConfines(t *testing.T) {
+	t.Parallel()
+	const allow = `{allow, all, pubsub, ["dev/%u/#"]}.`
+	const logins = "plugins.loaded=auth_http auth.http.auth_req=http://127.0.0.1:1/auth auth.http.auth_req.answer=auto auth.http.super_req= "
+	const service = logins + "auth.http.acl_req=http://127.0.0.1:1/acl "
+	for name, c := range map[string]struct{ format, rules, permission, settings, choice, warning string }{
+		"a list":                        {format: "4", permission: "allow", choice: "mqtt.acl_nomatch=auto"},
+		"a list of 0.13.0":              {format: "5", permission: "allow"},
+		"a list that only denies":       {format: "4", permission: "deny"},
+		"a list and a common rule":      {format: "4", permission: "allow", rules: allow},
+		"a list and a stated policy":    {format: "4", permission: "allow", settings: "mqtt.acl_nomatch=deny"},
+		"a service":                     {format: "5", settings: service, choice: "auth.http.acl_nomatch=auto"},
+		"a service for logins":          {format: "5", settings: logins + "auth.http.acl_req="},
+		"a service and a common rule":   {format: "5", settings: service, rules: allow},
+		"a service that only denies":    {format: "5", settings: service + "auth.http.acl_nomatch=per_client"},
+		"a policy that had no effect":   {format: "5", settings: service + "auth.http.acl_nomatch=allow", warning: "had no effect"},
+		"a service and a stated policy": {format: "5", settings: service + "mqtt.acl_nomatch=deny"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			u := prepareUpgrade(t, c.rules, c.permission, c.settings+" zone.internal.enable_acl=on")
+			testkit.WriteFile(t, filepath.Join(u.dir, "access-stamp"), []byte("94406bf95e2f9c92/auto/internal/17 0\n"))
+			testkit.WriteFile(t, filepath.Join(u.dir, "format"), []byte(c.format+"\n"))
+			log, err := u.check()
+			if text := fmt.Sprint(err); (err != nil) != (c.choice != "") || !strings.Contains(text, c.choice) || strings.Contains(text, "= allow") {
+				t.Errorf("the check says %v, want the choice %q", err, c.choice)
+			}
+			wantTexts(t, log, c.warning)
+			if c.choice != "" {
+				_, err := u.check(c.choice)
+				testkit.Must(t, err)
+			}
+		})
+	}
+}
+
 func TestCheckListsTheUpgradeSteps(t *testing.T) {
 	t.Parallel()
 	u := prepareUpgrade(t, `{allow, all, pubsub, ["a"]}.`, "", "plugins.loaded=auth_http auth.http.auth_req=https://127.0.0.1:1/login")

@@ -14,10 +14,12 @@ import (
 	"time"
 	"unicode/utf16"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -243,16 +245,18 @@ func TestYesForEverybodyMakesNoSuperuser(t *testing.T) {
 	t.Parallel()
 	s := newScript(t)
 	b, log := startLogged(t, systemNetwork(), s.settings()...)
-	for name, c := range map[string]struct {
-		others http.HandlerFunc
+	// The order matters, because a failure repeats the last clear answer.
+	for _, c := range []struct {
+		status int
+		body   string
 		want   outcome
 	}{
-		"empty": {reply(200, ""), malformed}, "OK": {reply(200, "OK"), malformed}, "allow": {reply(200, `{"result":"allow"}`), malformed},
-		"403": {reply(403, ""), allow}, "ignore": {reply(200, "ignore"), allow}, "unclear": {reply(200, `{"code":401}`), allow},
-		"500": {reply(500, ""), allow}, "503": {reply(503, ""), failure},
+		{200, `{"code":401}`, allow}, {500, "", allow}, {502, "", allow},
+		{200, "", malformed}, {500, "", malformed}, {502, "", malformed}, {403, "", allow}, {503, "", allow},
+		{200, "OK", malformed}, {200, "ignore", allow}, {200, `{"result":"allow"}`, malformed},
 	} {
-		t.Run(name, func(t *testing.T) {
-			s.set("/super", onlyForAnn(reply(200, ""), c.others))
+		t.Run(fmt.Sprint(c.status, " ", c.body), func(t *testing.T) {
+			s.set("/super", onlyForAnn(reply(200, ""), reply(c.status, c.body)))
 			wantSuperuser(t, b, c.want)
 		})
 	}
@@ -261,6 +265,49 @@ func TestYesForEverybodyMakesNoSuperuser(t *testing.T) {
 	}
 	s.set("/super", reply(200, ""))
 	wantSuperuser(t, plugintest.Start(t, Descriptor(), s.settings("auth.http.super_req.answer=status")...), allow)
+}
+
+func TestMadeUpClientDelaysNoLoginBeyondItsTimeout(t *testing.T) {
+	t.Parallel()
+	s, release := newScript(t), make(chan struct{})
+	s.set("/super", onlyForAnn(reply(200, ""), func(http.ResponseWriter, *http.Request) { <-release }))
+	a := &authHTTP{network: systemNetwork()}
+	d := Descriptor()
+	d.New = func() plugins.Plugin { return a }
+	plugintest.Start(t, d, s.settings("auth.http.request.timeout=0")...)
+	if err := a.super.checkRefusesOthers(t.Context(), time.Now().Add(-time.Hour), time.Hour); err != nil {
+		t.Errorf("got %v before the service has answered", err)
+	}
+	close(release)
+	testkit.Eventually(t, "the late yes", a.super.allowsMadeUp.Load)
+}
+
+func TestIgnoredTopic(t *testing.T) {
+	t.Parallel()
+	s := newScript(t)
+	s.set("/acl", reply(200, `{"result":"ignore"}`))
+	for settings, want := range map[string]bool{
+		"": false, "auth.http.acl_nomatch=per_client": true, "auth.http.acl_nomatch=ignore": true, "mqtt.acl_nomatch=allow": true,
+		"auth.http.acl_nomatch=deny mqtt.acl_nomatch=allow": false, "auth.http.acl_nomatch=allow mqtt.acl_nomatch=deny": true,
+		"compat.emqx5_config=on mqtt.acl_nomatch=auto": true,
+	} {
+		t.Run(settings, func(t *testing.T) {
+			d := Descriptor()
+			d.Keys = append(d.Keys, config.EMQX5Keys...)
+			c := plugintest.Start(t, d, s.settings(strings.Fields(settings)...)...).Connect(plugintest.User("c", "ann", "secret"))
+			if sub, pub := c.Subscribe("a/#"), c.Publish("b", "x", false); sub.Failed() == want || pub.Failed() == want {
+				t.Errorf("got %v and %v, want to be allowed: %t", sub, pub, want)
+			}
+		})
+	}
+	t.Run("a service that is skipped", func(t *testing.T) {
+		down := httptest.NewServer(nil)
+		down.Close()
+		b := plugintest.Start(t, Descriptor(), "auth.http.auth_req="+s.URL+"/auth", "auth.http.super_req=", "auth.http.acl_req="+down.URL, "auth.http.acl_fail_open=true")
+		if code := b.Connect(plugintest.User("c", "ann", "secret")).Subscribe("a/#"); code.Failed() {
+			t.Errorf("got %v, want to be allowed", code)
+		}
+	})
 }
 
 func TestUnclearResponseSuspendsASubscription(t *testing.T) {

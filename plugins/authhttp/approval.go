@@ -3,12 +3,12 @@ package authhttp
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
@@ -59,17 +59,35 @@ func (r *request) findDoubt(a response, b body) string {
 	return ""
 }
 
+// madeUpKey marks the context of a request about the made-up client.
+type madeUpKey struct{}
+
 // checkRefusesOthers repeats a superuser request that has been answered with yes for a made-up client. A service for EMQ says yes with an
 // empty 200, and so does one that answers every path. Only the second answer tells them apart.
-func (r *request) checkRefusesOthers(ctx context.Context) error {
+//
+// Only a yes is an error, and after a yes also each failure, until the service says no. The function returns before the timeout of the
+// login, which began at the given time. The request goes on, so that the yes of a slow service still counts for later logins.
+func (r *request) checkRefusesOthers(ctx context.Context, began time.Time, timeout time.Duration) error {
 	if !r.needsYes {
 		return nil
 	}
-	switch d, err := r.ask(ctx, backend.ProbeValues()); {
-	case errors.Is(err, errMalformed), errors.Is(err, statusError(http.StatusInternalServerError)):
-		return nil // a service may answer like that for a name that it does not know
-	case err != nil || d.Result != engine.Allow:
-		return err
+	answered := r.madeUp.DoChan("", func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithValue(r.service.ctx, madeUpKey{}, true), timeout)
+		defer cancel()
+		if d, err := r.ask(ctx, backend.ProbeValues()); err == nil {
+			r.allowsMadeUp.Store(d.Result == engine.Allow)
+		} else if r.service.ctx.Err() == nil {
+			r.service.log.Warn("superuser request for a made-up client failed: let the service answer 403 for an unknown client", "key", r.key, "err", err)
+		}
+		return nil, nil
+	})
+	select {
+	case <-answered:
+	case <-ctx.Done():
+	case <-time.After(time.Until(began.Add(timeout - timeout/10))):
+	}
+	if !r.allowsMadeUp.Load() {
+		return nil
 	}
 	return fmt.Errorf("%w: the HTTP service also calls a made-up client a superuser; let it refuse other clients with status 403, or set %[2]s to "+
 		"an empty value. Only if every client is meant to be a superuser, set %[2]s.answer = status", errMalformed, r.key)

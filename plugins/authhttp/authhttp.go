@@ -3,6 +3,7 @@
 package authhttp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +41,11 @@ type authHTTP struct {
 	auth, super, acl *request // nil: turned off
 	anonymous        backend.Anonymous
 	remove           []func()
+
+	nomatch  engine.Verdict // replaces the answer ignore for a topic
+	confines bool           // see Confines
+
+	authTimeout time.Duration // of a login for which limits has none
 }
 
 // Start implements plugins.Plugin.
@@ -82,6 +88,8 @@ func (a *authHTTP) prepare(env plugins.Env) (err error) {
 		}
 	}
 	a.anonymous = backend.AnonymousPolicy(cfg, "auth.http")
+	a.nomatch, a.confines = backend.ReadNomatch(cfg, "auth.http").Verdict(), cfg.IsAuto(NomatchKey) && !cfg.HasOriginalDefaults()
+	a.authTimeout = cfg.Duration("auth.timeout")
 	return nil
 }
 
@@ -174,9 +182,10 @@ func (a *authHTTP) Proof(string) (engine.Proof, bool) {
 	proof := backend.LookupProof(a.auth.key+".params", a.auth.uses)
 	if a.super != nil {
 		proof.IsSuperuser = func(ctx context.Context, r *engine.ConnectRequest) (bool, error) {
+			began := time.Now()
 			d, err := a.super.ask(ctx, placeholder.OfLogin(r))
 			if d.Result == engine.Allow {
-				err = a.super.checkRefusesOthers(ctx)
+				err = a.super.checkRefusesOthers(ctx, began, a.authTimeout)
 			}
 			if errors.Is(err, errMalformed) || (err != nil && a.super.isExample) { // as in a login
 				return false, nil
@@ -190,7 +199,7 @@ func (a *authHTTP) Proof(string) (engine.Proof, bool) {
 // Authenticate implements engine.Authenticator. It sends the login and superuser requests together.
 func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) engine.Decision {
 	ctx, cancel := context.WithCancel(ctx)
-	values := placeholder.OfLogin(r)
+	values, began := placeholder.OfLogin(r), time.Now()
 	var super engine.Decision
 	var superErr error
 	done := make(chan struct{})
@@ -228,7 +237,7 @@ func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 	}
 	<-done
 	if super.Result == engine.Allow {
-		superErr = a.super.checkRefusesOthers(ctx)
+		superErr = a.super.checkRefusesOthers(ctx, began, cmp.Or(a.limits.Timeout, a.authTimeout))
 	}
 	switch {
 	case errors.Is(superErr, errMalformed), superErr != nil && a.super.isExample:
@@ -254,8 +263,14 @@ func (a *authHTTP) AskTopic(ctx context.Context, c *engine.ClientInfo, action en
 	if err != nil {
 		return engine.Deny, err
 	}
+	if d.Result == engine.Ignore && !a.acl.isSkipped() {
+		return a.nomatch, nil
+	}
 	return d.Result, nil
 }
+
+// Confines implements engine.AllowList. The answer ignore would otherwise grant every topic that no rule denies.
+func (a *authHTTP) Confines(*engine.ClientInfo) bool { return a.confines && !a.acl.isSkipped() }
 
 // OptionDependent implements engine.OptionDependent.
 func (a *authHTTP) OptionDependent() bool { return a.acl.uses("${qos}") || a.acl.uses("${retain}") }
@@ -265,6 +280,7 @@ var (
 	_ plugins.Health       = (*authHTTP)(nil)
 	_ plugins.Strict       = (*authHTTP)(nil)
 	_ engine.Authenticator = (*authHTTP)(nil)
+	_ engine.AllowList     = (*authHTTP)(nil)
 	_ engine.Blocking      = (*authHTTP)(nil)
 	_ engine.Limited       = (*authHTTP)(nil)
 	_ engine.Screener      = (*authHTTP)(nil)

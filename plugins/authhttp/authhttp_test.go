@@ -177,7 +177,7 @@ func TestTopics(t *testing.T) {
 	w := newWeb(t)
 	b := plugintest.Start(t, Descriptor(), w.all()...)
 	c := b.Connect(plugintest.User("c 1", "ann", "right"))
-	for topic, want := range map[string]bool{"a/b": true, "stranger": true, "created": false} {
+	for topic, want := range map[string]bool{"a/b": true, "stranger": false, "created": false} {
 		if code := c.Publish(topic, "x", false); code.Failed() == want {
 			t.Errorf("publish to %s: got %v, want to be allowed: %t", topic, code, want)
 		}

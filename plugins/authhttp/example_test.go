@@ -64,6 +64,9 @@ func TestSampleURLIsSkippedUntilItAnswers(t *testing.T) {
 				if skipped := err == nil && d.Result == engine.Ignore; skipped != want {
 					t.Errorf("request %d: got %v and error %v, want it skipped: %t", i, d.Result, err, want)
 				}
+				if confines := (&authHTTP{acl: r, confines: true}).Confines(nil); confines == want {
+					t.Errorf("request %d: confines is %t", i, confines)
+				}
 			}
 		})
 	}

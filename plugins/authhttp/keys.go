@@ -7,6 +7,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
+// NomatchKey says what the answer ignore means for a topic.
+const NomatchKey = "auth.http.acl_nomatch"
+
 // keys returns the plugin's keys. Those that the APIs document come first, in the documented order.
 func keys() []config.Key {
 	const (
@@ -64,7 +67,12 @@ func keys() []config.Key {
 			k.Compat = map[config.Release]string{config.Release4: k.Default + ",mountpoint=%m"}
 		}
 	}
+	nomatch := backend.NomatchKey(name, NomatchKey, "ignore")
+	nomatch.Doc = "What happens when the service answers ignore for a topic. auto passes the topic to the next plugin and the access rules, and mqtt.acl_nomatch = auto " +
+		"then denies it unless a rule allows it. per_client and ignore pass it on too, but the service confines nobody, which suits a service that only denies. " +
+		"deny and deny_all reject the topic, and allow permits it. The key has no effect while the service is skipped."
 	more = append(more,
+		nomatch,
 		backend.FormatKey(name, "auth.http", "every client is checked, even one without a username or password, and only a response that EMQX 5 accepts grants access. "+
 			"A status 4xx passes a login to the next plugin, if there is one. The fields mountpoint and tenant of a response have no effect."),
 		backend.AnonymousKey(name, "auth.http.anonymous"),

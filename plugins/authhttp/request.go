@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
@@ -54,6 +56,10 @@ type request struct {
 
 	isExample   bool        // see isExample
 	hasAnswered atomic.Bool // since the plugin started
+
+	// These are for checkRefusesOthers.
+	madeUp       singleflight.Group
+	allowsMadeUp atomic.Bool // the last clear answer about the made-up client was a yes
 }
 
 // field is a parameter or a header.
@@ -121,6 +127,16 @@ func isExample(cfg *config.Config, key string, u *url.URL) bool {
 	}
 	isLocal := login.Hostname() == "localhost" || net.ParseIP(login.Hostname()).IsLoopback()
 	return !isLocal || login.Port() != u.Port()
+}
+
+// isSkipped reports whether r has the sample URL, and no service has answered there yet.
+func (r *request) isSkipped() bool { return r.isExample && !r.hasAnswered.Load() }
+
+// HasSampleTopicURL reports whether the request about topics is skipped until a service answers at its URL.
+func HasSampleTopicURL(cfg *config.Config) bool {
+	key := requestKeys[topicRequest]
+	u, err := parseURL(cfg.String(key))
+	return err == nil && isExample(cfg, key, u)
 }
 
 func parseParams(text string, known []string) (params []field, err error) {
@@ -201,7 +217,7 @@ func (r *request) ask(ctx context.Context, values placeholder.Values) (engine.De
 	}
 	a, err := r.send(ctx, q)
 	if err != nil {
-		if r.isExample && !r.hasAnswered.Load() && backend.IsUnreachable(err) {
+		if r.isSkipped() && backend.IsUnreachable(err) {
 			return engine.Decision{}, nil
 		}
 		return engine.Decision{}, err
@@ -215,6 +231,9 @@ func (r *request) ask(ctx context.Context, values placeholder.Values) (engine.De
 
 // send returns the response to q. A status that says nothing about the client is an error.
 func (r *request) send(ctx context.Context, q *http.Request) (response, error) {
+	if ctx.Value(madeUpKey{}) != nil { // its failures must not hold back the requests for real clients
+		return r.service.send(ctx, q)
+	}
 	// The engine limits its checks itself. They are always sent, and their timeouts do not open the breaker, so that one client's
 	// timeout decides nothing for another.
 	isCheck := engine.IsBackgroundCheck(ctx)

@@ -37,6 +37,9 @@ type service struct {
 	maxFailures int
 	cache       *cache // nil: none
 
+	ctx    context.Context // of the requests that no client owns
+	cancel context.CancelFunc
+
 	requests []*request
 	servers  map[string]*backend.Server // by name
 }
@@ -63,6 +66,7 @@ func newService(cfg *config.Config, log *slog.Logger, n network) (*service, erro
 			ForceAttemptHTTP2: true, MaxIdleConns: idle, MaxIdleConnsPerHost: idle, IdleConnTimeout: time.Minute,
 		},
 	}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.client = &http.Client{CheckRedirect: backend.Follow, Transport: s.transport}
 	if ttl := cfg.Duration("auth.http.cache.ttl"); ttl > 0 {
 		s.cache = newCache(ttl, cfg.Int("auth.http.cache.size"))
@@ -166,6 +170,7 @@ func (s *service) watch() {
 }
 
 func (s *service) stop() {
+	s.cancel()
 	for _, server := range s.servers {
 		server.Stop()
 	}

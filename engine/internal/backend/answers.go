@@ -179,7 +179,7 @@ func (c *Cache) Renew(q *Lookup, r Result) {
 	}
 	x, h := c.lockAnswers()
 	defer x.mu.Unlock()
-	if old := h.find(q.Source, a.request); !isSkipped && old != nil && (a.IsList || old.Verdict != a.Verdict) {
+	if old := h.find(q.Source, a.request); !isSkipped && old != nil && (a.IsList || old.Verdict != a.Verdict || old.Confines != a.Confines) {
 		x.clearDecisions() // they may contradict the new answer
 	}
 	x.keep(a)

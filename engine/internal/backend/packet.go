@@ -54,7 +54,7 @@ func (s *Source) failsOpen(err error) bool {
 type verdict struct {
 	source  *Source
 	request permission.Request
-	verdict permission.Verdict
+	answer  permission.Answer
 	until   int64
 }
 
@@ -100,7 +100,7 @@ func (p *PacketAnswers) Answer(entry *permission.Entry, c *permission.ClientInfo
 	for _, v := range h.verdicts {
 		if v.source == s && v.request == r {
 			p.Until = min(p.Until, v.until)
-			return permission.Answer{Verdict: v.verdict}, true
+			return v.answer, true
 		}
 	}
 	q := &Lookup{Source: s, Client: *c, Request: r, IsRepeated: slices.Contains(h.answered, s), version: version, since: p.now}
@@ -143,7 +143,7 @@ func (c *Cache) Record(q *Lookup, r Result) (retries, isSkipped bool) {
 func (x *content) keepForPacket(q *Lookup, a answer) {
 	a.current = a.IsList
 	if !a.IsList {
-		x.answers.verdicts = append(x.answers.verdicts, verdict{q.Source, q.Request, a.Verdict, a.until})
+		x.answers.verdicts = append(x.answers.verdicts, verdict{q.Source, q.Request, a.Answer, a.until})
 	}
 	if a.IsList || q.Request.Action == permission.ActionSubscribe {
 		x.keep(a)

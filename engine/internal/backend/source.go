@@ -149,6 +149,8 @@ func (q *Lookup) Call(ctx context.Context) (r Result) {
 		r.answer.Rules, r.Err = s.rules.FetchRules(ctx, &q.Client)
 	} else {
 		r.answer.Verdict, r.Err = s.topics.AskTopic(permission.WithOptions(ctx, q.Request.Options), &q.Client, q.Request.Action, q.Request.Name)
+		list, isList := s.topics.(permission.AllowList)
+		r.answer.Confines = isList && list.Confines(&q.Client)
 	}
 	return r
 }

@@ -50,6 +50,8 @@ type Answer struct {
 	IsList  bool
 	Rules   Authorizer // if IsList; nil if the source has no rules for the client
 	Verdict Verdict    // otherwise
+	// Confines means that the source of Verdict is an AllowList for the client. A source that was skipped is none.
+	Confines bool
 }
 
 // Answers provides the results of the sources for one client.
@@ -111,8 +113,9 @@ func (p *Policy) Decide(who Principal, r Request, answers Answers, trace func(*E
 				return Decision{Ignore, Unanswered}
 			}
 			if v = a.Verdict; a.IsList {
-				v, hasOwnAllowList = verdictOf(a.Rules, c, r), hasOwnAllowList || Confines(a.Rules, c)
+				v = verdictOf(a.Rules, c, r)
 			}
+			hasOwnAllowList = hasOwnAllowList || a.Confines || Confines(a.Rules, c)
 		}
 		if trace != nil {
 			trace(e, v)

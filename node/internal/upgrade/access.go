@@ -62,6 +62,12 @@ func (a Access) KeptSettings() map[string]string {
 	return settings
 }
 
+// leavesTopicsOpen reports whether a client without rules of its own may use the topics that no rule matches, because of auto.
+func (a Access) leavesTopicsOpen() bool {
+	hasCommonList := a.Config.Bool("mqtt.user_acl") && a.Stored.AccessList(raftstore.AllClients).Confines()
+	return a.Config.IsAuto(config.NoMatchKey) && !a.Rules.HasAllowRule() && !a.Rules.DecidesEverything() && !hasCommonList
+}
+
 func (a Access) isStated(key string) bool {
 	origin, _ := a.Config.Origin(key)
 	return origin != config.OriginDefault

@@ -23,6 +23,7 @@ var before0_13 = []step{
 	{precedes: v0_13, name: "ask about the answers of an HTTP service", check: checkHTTPAnswers},
 	{precedes: v0_13, name: "ask about void demands for certificates", check: checkClientCerts},
 	{precedes: v0_13, name: "ask about default queries for rules", check: checkDefaultRulesQueries},
+	{precedes: v0_13, name: "ask about new users beside lists", check: checkNewUsers, needsOwnDefaults: true},
 	{precedes: v0_13, name: "ask about sample queries that would return", check: checkReturningSamples},
 	{precedes: v0_13, name: "ask about the usernames of anonymous clients", check: checkAnonymousUsernames},
 	{precedes: v0_13, name: "ask about the zone internal", check: checkInternalZone},
@@ -215,6 +216,17 @@ func checkDefaultRulesQueries(a Access) (err error) {
 		}
 	}
 	return err
+}
+
+// checkNewUsers concerns a node whose lists confine some users, and whose scripts add others without a list. checkUnmatchedTopics covers the
+// releases before 0.11.0.
+func checkNewUsers(a Access) error {
+	if !a.HasAllowList || !a.Config.Bool("mqtt.user_acl") || a.isStated(config.NoMatchKey) || !a.leavesTopicsOpen() || a.predates(v0_11) {
+		return nil
+	}
+	return fmt.Errorf("lists confine some users, so each user that you add from now on starts confined too. It may use no topic until a rule allows one, "+
+		"and MQTT 3 cannot tell it that a message was denied. Existing users are unchanged. Have your scripts give each new user a list or a group, or run "+
+		"\"lacewing ctl acl user delete --unconfine USERNAME\" for it. Then start the node once with --set %s=auto", config.NoMatchKey)
 }
 
 // checkReturningSamples concerns a plugin whose sample queries were off only because of a key that now leaves them on. The sample for

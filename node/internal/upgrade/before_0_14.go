@@ -9,11 +9,14 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+	"github.com/lacewing-mqtt/lacewing/plugins/authhttp"
 )
 
 // These steps concern the directories of 0.13.0 and earlier releases.
 var before0_14 = []step{
 	{precedes: v0_14, name: "ask about control characters in topics", needsOwnDefaults: true, check: checkUnportableTopics},
+	{precedes: v0_14, name: "ask about the topics that an HTTP service ignores", check: checkIgnoredTopics, needsOwnDefaults: true},
+	{precedes: v0_14, name: "advise on the topics that an HTTP service ignores", advise: adviseOnIgnoredTopics},
 }
 
 // strictTopicsAdvice ends the alert of 0.13.0 about an accepted topic with a control character.
@@ -40,4 +43,37 @@ func checkUnportableTopics(a Access) (err error) {
 			"to accept them as before, add %[2]s = off to the configuration", evidence, key))
 	}
 	return err
+}
+
+// asksServiceAboutTopics reports whether auth_http runs with a request about topics.
+func (a Access) asksServiceAboutTopics() bool {
+	return slices.Contains(a.Plugins, "auth_http") && a.Config.String("auth.http.acl_req") != ""
+}
+
+// isNewlyConfinedByService reports whether the answer ignore has granted topics that it now denies.
+func (a Access) isNewlyConfinedByService() bool {
+	return a.asksServiceAboutTopics() && !a.isStated(authhttp.NomatchKey) && !a.Config.HasOriginalDefaults() && a.leavesTopicsOpen()
+}
+
+// checkIgnoredTopics concerns a service that only denies, and answers ignore for all other topics.
+func checkIgnoredTopics(a Access) error {
+	if !a.isNewlyConfinedByService() || authhttp.HasSampleTopicURL(a.Config) {
+		return nil
+	}
+	return fmt.Errorf("a topic for which the service of auth_http answers ignore is now denied unless a rule allows it, and MQTT 3 cannot tell a client "+
+		"that a message was denied. If the service allows all topics that your clients use, start the node once with --set %[1]s=auto; "+
+		"to keep the earlier behavior, add %[1]s = per_client to the configuration", authhttp.NomatchKey)
+}
+
+// adviseOnIgnoredTopics concerns the sample URL, where usually no service answers, and a value of the key that earlier releases ignored.
+func adviseOnIgnoredTopics(a Access) []string {
+	switch value := a.Config.String(authhttp.NomatchKey); {
+	case a.isNewlyConfinedByService() && authhttp.HasSampleTopicURL(a.Config):
+		return []string{fmt.Sprintf("if a service answers at the default URL of auth.http.acl_req, a topic for which it answers ignore is now denied "+
+			"unless a rule allows it: to keep the earlier behavior, set %s = per_client", authhttp.NomatchKey)}
+	case a.asksServiceAboutTopics() && slices.Contains([]string{"allow", "deny", "deny_all"}, value):
+		return []string{fmt.Sprintf("%[1]s = %[2]s had no effect, and now decides each topic for which the service answers ignore: "+
+			"to keep the earlier behavior, set %[1]s = per_client", authhttp.NomatchKey, value)}
+	}
+	return nil
 }

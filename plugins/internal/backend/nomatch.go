@@ -46,6 +46,17 @@ func (n Nomatch) All() bool { return n.confinesAll || n.decidesAll() }
 // PerClient returns the policy without the confinement of clients that have no rules.
 func (n Nomatch) PerClient() Nomatch { return Nomatch{Policy: n.Policy} }
 
+// Verdict returns the policy of a service that has left a topic undecided. Such a service counts as having rules for every client.
+func (n Nomatch) Verdict() engine.Verdict {
+	switch n.Policy {
+	case "allow":
+		return engine.Allow
+	case "deny", "deny_all":
+		return engine.Deny
+	}
+	return engine.Ignore
+}
+
 func (n Nomatch) decidesAll() bool { return n.Policy == "deny_all" || n.Policy == "allow" }
 
 // Close appends the policy to a client's rules as a final catch-all rule. known reports whether the server has a record

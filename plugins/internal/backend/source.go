@@ -152,6 +152,12 @@ func (s topicSource) AskTopic(ctx context.Context, c *engine.ClientInfo, action 
 	return verdict, nil
 }
 
+// Confines implements [engine.AllowList].
+func (s topicSource) Confines(c *engine.ClientInfo) bool {
+	list, ok := s.plugin.(engine.AllowList)
+	return ok && list.Confines(c)
+}
+
 var (
 	_ engine.Limited    = source{}
 	_ engine.Selective  = source{}

@@ -21,6 +21,8 @@ type revocation struct {
 	queue      accessQueue
 	exemptions chain[func(*ClientInfo, Subscription) bool]
 
+	hasInvalidRules atomic.Bool // the node's own rules cannot be read, and deny everything
+
 	inDoubt       callback[func() bool] // see SetLoginDoubt
 	loginCheck    callback[LoginCheck]
 	logins        atomic.Uint64 // number of calls to RecheckLogins and RecheckLogin
@@ -37,8 +39,7 @@ type revocation struct {
 
 // revision is the last change of the node's own access rules.
 type revision struct {
-	at        int64 // wall time
-	isInvalid bool  // the rules cannot be read, and deny everything
+	at int64 // wall time
 }
 
 // Revocations counts what was withdrawn from clients since the engine was created.
@@ -60,8 +61,9 @@ func (e *Engine) Revocations() Revocations {
 // If rules is nil, they cannot be read and deny everything. No subscription is then suspended until the next call.
 func (e *Engine) ReviseAccess(rules Authorizer, changed time.Time) {
 	e.CleanACLAll()
-	r := &revision{changed.UnixNano(), rules == nil}
-	if e.revocation.revision.Store(r); r.isInvalid {
+	r := &revision{changed.UnixNano()}
+	e.revocation.hasInvalidRules.Store(rules == nil)
+	if e.revocation.revision.Store(r); rules == nil {
 		return
 	}
 	e.eachClientSession(e.ctx, func(s *Session) {
@@ -76,8 +78,8 @@ func (e *Engine) ReviseAccess(rules Authorizer, changed time.Time) {
 }
 
 // RecheckSubscriptions suspends the subscriptions of connected clients that the rules of the last ReviseAccess deny, and reactivates
-// those that they allow again. If that depends on an ACL source that fails, the client's messages wait. The error is that of ctx; a later
-// call does the remaining work.
+// those that they allow again. If that depends on an ACL source that fails, or if the engine refuses clients, the client's messages wait
+// instead. The error is that of ctx; a later call does the remaining work.
 func (e *Engine) RecheckSubscriptions(ctx context.Context) error {
 	return e.recheckSessions(ctx, nil, func(s *Session) bool { return s.conn.Load() != nil && s.isOutdated(byRules) })
 }

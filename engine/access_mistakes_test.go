@@ -236,13 +236,13 @@ func (m *mistakeModel) store(text string) {
 // hasLostOrders reports whether the device's node has applied the mistake.
 func (m *mistakeModel) hasLostOrders() bool {
 	return slices.ContainsFunc(m.cluster.nodes[m.node].e.SubscriptionsOf(m.device.id), func(u engine.SubscriptionInfo) bool {
-		return u.Suspended || u.Parts.Excludes("orders/0")
+		return u.Suspended && u.Filter == "orders/#" || u.Parts.Excludes("orders/0")
 	})
 }
 
 // makeMistake returns when the denial is in effect. The device has read nothing meanwhile, unless its node had no reason to ask earlier.
-func (m *mistakeModel) makeMistake(isOffline bool) {
-	m.store(typoAndNews)
+func (m *mistakeModel) makeMistake(rules string, isOffline bool) {
+	m.store(rules)
 	switch {
 	case isOffline || m.cause == inToken:
 		m.device.giveUp()
@@ -297,7 +297,7 @@ func (m *mistakeModel) round() {
 		engine.PageOutAll(m.cluster.nodes[m.node].e)
 	}
 	earliestBlock := m.now
-	m.makeMistake(isOffline)
+	m.makeMistake(typoAndNews, isOffline)
 	m.read()
 
 	// The wait begins between earliestBlock and latestBlock.
@@ -349,14 +349,15 @@ func (m *mistakeModel) round() {
 	}
 }
 
-func runMistakeModel(t *testing.T, seed int) {
+// startMistakeModel draws a setup, and connects the device.
+func startMistakeModel(t *testing.T, seed int, rules string) *mistakeModel {
 	random := rand.New(rand.NewPCG(uint64(seed), 1))
 	causes := []mistakeCause{inRules, inList, inToken, inBackend, inClearedSource}
 	m := &mistakeModel{t: t, random: random, cause: causes[seed%len(causes)], qos: packet.QoS(1 + random.IntN(2))}
 	m.isClean = m.cause != inToken && random.IntN(3) == 0
 	m.asksTopics = m.hasBackend() && random.IntN(2) == 0
 	m.isWide = !m.asksTopics && random.IntN(2) == 0
-	m.own.Store(parseRules(t, ordersAndNews))
+	m.own.Store(parseRules(t, rules))
 	m.backend.rules.Store(m.own.Load())
 	if m.hasBackend() {
 		m.backend.pool, m.backend.latency = []int{8, 64}[random.IntN(2)], time.Duration(random.IntN(2))*mistakeTick
@@ -377,6 +378,11 @@ func runMistakeModel(t *testing.T, seed int) {
 		}
 	}
 	m.connect(m.device, 0)
+	return m
+}
+
+func runMistakeModel(t *testing.T, seed int) {
+	m := startMistakeModel(t, seed, ordersAndNews)
 	filters := []string{"orders/#", "news/#"}
 	if m.isWide {
 		filters = []string{"#"}
@@ -384,7 +390,7 @@ func runMistakeModel(t *testing.T, seed int) {
 	for _, filter := range filters {
 		m.device.subscribe(filter, m.qos)
 	}
-	if m.hasBackend() && random.IntN(2) == 0 {
+	if m.hasBackend() && m.random.IntN(2) == 0 {
 		for i := range 20 {
 			c := m.cluster.movingClient(fmt.Sprint("stuck", i))
 			m.connect(c, 0)
@@ -400,16 +406,17 @@ func runMistakeModel(t *testing.T, seed int) {
 
 // TestCorrectedMistakesFollowTheAccessModel runs the timed model. LACEWING_TEST_SEEDS sets the number of runs.
 func TestCorrectedMistakesFollowTheAccessModel(t *testing.T) {
-	run := func(name string, seed int) {
+	run := func(name string, seed int, model func(*testing.T, int)) {
 		t.Run(name, func(t *testing.T) {
 			if seed%3 == 0 {
 				forcePaging(t, 8<<10)
 			}
-			testkit.Bubble(t, func(t *testing.T) { runMistakeModel(t, seed) })
+			testkit.Bubble(t, func(t *testing.T) { model(t, seed) })
 		})
 	}
 	for seed := range countModelSeeds() {
-		run(fmt.Sprint("seed ", seed), seed)
+		run(fmt.Sprint("seed ", seed), seed, runMistakeModel)
+		run(fmt.Sprint("progress with seed ", seed), seed, runProgressModel)
 	}
-	run("a check that causes a refresh", 84)
+	run("a check that causes a refresh", 84, runMistakeModel)
 }

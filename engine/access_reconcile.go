@@ -282,8 +282,10 @@ func (p *plan) reviewActive(u *subReview, f finding) {
 			u.toParts = f.parts
 		}
 	case e.lacksRules():
-		// The chain may deny everything as a precaution, which is no reason to suspend anything.
-		p.holds = p.holds || demands.isNewLogin || u.matchesCopies()
+		// The chain may deny everything as a precaution, which is no reason to suspend anything. A denial that follows a change of
+		// the rules, or that a source has had a say in, may be meant, so the deliveries wait.
+		mayBeWithdrawn := demands.hasNewRules || f.usesSource && f.isKnown()
+		p.holds = p.holds || mayBeWithdrawn || demands.isNewLogin || u.matchesCopies()
 		p.retries = true
 	case f.isFinal():
 		u.to, u.isAllowed = subSuspended, false
@@ -380,12 +382,13 @@ func (p *plan) apply(b *Batch, state uint32) (c change, isFinal bool) {
 func (p *plan) applyConnected(b *Batch, c *change) {
 	s := p.s
 	var allowed []*sub
-	// A provisional subscription has been suspended before, and has then begun the wait again if that was justified.
+	// A provisional subscription has been suspended before, so its denial is not new.
 	c.hasLost = slices.ContainsFunc(p.subs, func(u subReview) bool {
 		return u.from == subActive && u.to == subSuspended || u.toParts.Union(u.parts()) != u.toParts
 	})
 	if c.hasLost {
-		s.restartWait(b)
+		s.extendWait(b, p.scrutiny.isNewLogin)
+		p.confirmedFor = 0 // the plan has not had the new denial repeated
 	} else if slices.ContainsFunc(p.subs, subReview.isChanged) { // the pages may have allowed messages now
 		s.changeStall(stallHarmless, stallNoticed)
 	}
@@ -421,7 +424,11 @@ func (p *plan) applyConnected(b *Batch, c *change) {
 // remainingCauses returns the causes that later calls of reconcile still have to consider.
 func (p *plan) remainingCauses() causes {
 	switch {
-	case p.holds || p.s.e.lacksRules():
+	case p.holds:
+		return p.why
+	case p.s.e.lacksRules() && p.isSettled():
+		return p.why &^ byExpiry // so that the next expiry is noticed
+	case p.s.e.lacksRules():
 		return p.why
 	case p.isSettled():
 		return 0
@@ -439,10 +446,6 @@ func (p *plan) applyOffline(b *Batch) {
 	if !revives && (old.Listing() == nil || losesGrant) {
 		return
 	}
-	// A session without its login may only seem to be allowed. A device that keeps changing nodes must not wait again each time.
-	if revives && (p.isComplete || p.scrutiny.hasNewRules) {
-		s.restartWait(b)
-	}
 	p.widenOffline() // first, so that the router never matches what the permissions lack
 	for _, u := range p.subs {
 		if u.isQueuingOffline() {
@@ -452,10 +455,19 @@ func (p *plan) applyOffline(b *Batch) {
 			s.setStanding(b, u.sub, u.to)
 		}
 	}
+	// A session without its login may only seem to be allowed. A device that keeps changing nodes must not wait again each time.
+	if revives && (p.isComplete || p.scrutiny.hasNewRules) {
+		var x backlogSurvey
+		if s.blockedAt() != 0 {
+			s.view(func(v sessionView) { x = v.surveyBacklog(s.permissions.Load(), b.now) })
+		}
+		if x.kept == 0 {
+			s.endWait(b)
+		}
+	}
 }
 
 // lacksRules reports whether the chain may deny everything as a precaution, or may lack the sources of plugins that do not run yet.
 func (e *Engine) lacksRules() bool {
-	r := e.revocation.revision.Load()
-	return r != nil && r.isInvalid || e.refusesClients() || e.closing.Load()
+	return e.revocation.hasInvalidRules.Load() || e.refusesClients() || e.closing.Load()
 }

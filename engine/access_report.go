@@ -42,6 +42,55 @@ func (b *Batch) withhold(s *Session, name string) {
 	}
 }
 
+// A queued message that a new rule withholds is lost, so it raises the alarm. One that was queued unchecked, as after a restart or a move,
+// may be hidden by a rule that has always applied. The permissions under which the queue has filled tell the two apart.
+
+// hidesNothing stands for nil permissions in backlogState.queuedUnder.
+var hidesNothing = new(permission.Permissions)
+
+// noteQueuedUnder is called before permissions that may withhold messages replace old. s.subMu is held.
+func (s *Session) noteQueuedUnder(old *permission.Permissions) {
+	if old.IsWaiting() || s.subState.has(subsUnchecked) {
+		return
+	}
+	if st := s.status(); st.queued+st.inflight == 0 {
+		return
+	}
+	if queuedUnder := &s.ensureAccess().queuedUnder; old.Listing() == nil {
+		queuedUnder.Store(hidesNothing)
+	} else {
+		queuedUnder.CompareAndSwap(nil, old)
+	}
+}
+
+// newlyHiding returns the permissions of s if they withhold a queued message that earlier ones have allowed, and otherwise nil.
+func (s *Session) newlyHiding(name string) *permission.Permissions {
+	access, p := s.access.Load(), s.permissions.Load()
+	if access == nil || p.Judge(name) != permission.Withhold {
+		return nil
+	}
+	if earlier := access.queuedUnder.Load(); earlier == nil || earlier.Hides(name) {
+		return nil
+	}
+	return p
+}
+
+// hiddenDelivery prepares a delivery for which isHiddenSharedDelivery is true to be passed to another member. s.mu is held.
+func (s *Session) hiddenDelivery(sl slot) unfitDelivery {
+	return unfitDelivery{s, sl, dropWithheld, s.newlyHiding(sl.Msg.Topic)}
+}
+
+// noteHidden schedules the report of a message that s has lost, unless p is nil. p is the result of newlyHiding.
+func (b *Batch) noteHidden(s *Session, p *permission.Permissions, name string) {
+	switch last := len(b.droppedBacklogs) - 1; {
+	case p == nil:
+	case last >= 0 && b.droppedBacklogs[last].s == s && b.droppedBacklogs[last].cause == hiddenCause:
+		b.droppedBacklogs[last].messages++
+	default:
+		b.droppedBacklogs = append(b.droppedBacklogs, droppedBacklog{s, p, strings.Clone(name), hiddenCause, 1})
+	}
+}
+
 // firstWithheld waits until no lock is held, to be logged.
 type firstWithheld struct {
 	s           *Session

@@ -152,14 +152,11 @@ func (p *plan) report(b *Batch, k *check, c change) {
 
 // A denial may be a mistake, and dropping a message cannot be undone. One rule therefore applies to every cause:
 //
-//	Nothing that is denied is sent. A message that was queued while it was allowed stays, unless it has blocked an allowed
-//	message for BacklogWait.
+//	Nothing that is denied is sent. A message that was queued while it was allowed stays until BacklogWait after it has first
+//	cost its client an allowed message.
 //
 // The permissions say which messages are kept in that way, and Conn.write does not send them. A queue is first in, first out, so it
 // stalls at the first one. The code below finds out whether that blocks an allowed message, and ends the wait.
-
-// BacklogWait is how long denied messages may block an allowed one before they are dropped.
-const BacklogWait = 15 * time.Second
 
 // A stall says what is known about a session whose next message is kept.
 type stall uint32
@@ -168,13 +165,16 @@ const (
 	notStalled    stall = iota
 	stallNoticed        // a delivery has met a kept message
 	stallHarmless       // no allowed message is behind it, in memory or on disk
-	stallBlocking       // an allowed message is behind it
+	stallBlocking       // an allowed message has come, even if it has expired or has gone to another member since
 )
 
 // backlogState is the part of sessionAccess for kept messages.
 type backlogState struct {
 	stall     atomic.Uint32
-	blockedAt atomic.Int64 // the instant at which an allowed message was first blocked, or 0; stored with the session
+	blockedAt atomic.Int64 // the instant at which an allowed message was first blocked plus the extension, or 0; see access_wait.go
+	extension atomic.Int64 // by how much new denials have postponed the deadline
+	// queuedUnder is the oldest known permissions since the queue was last empty, or nil; see access_report.go.
+	queuedUnder atomic.Pointer[permission.Permissions]
 	// pageScreen has the filters whose messages survive in the screened pages. It is nil if another process has screened those.
 	pageScreen atomic.Pointer[screen]
 	// yieldedTo is the permissions under which a limit has last made the session drop its kept messages.
@@ -199,30 +199,6 @@ func (s *Session) mayKeepMessages() bool {
 	return s.permissions.Load().HasSuspended() || s.stall() != notStalled
 }
 
-func (s *Session) blockedAt() int64 {
-	if access := s.access.Load(); access != nil {
-		return access.blockedAt.Load()
-	}
-	return 0
-}
-
-// setBlockedAt begins the wait at the given instant, or ends it for 0.
-func (s *Session) setBlockedAt(r recordEdit, at int64) {
-	if at != s.blockedAt() {
-		s.ensureAccess().blockedAt.Store(at)
-		r.save()
-	}
-}
-
-// restartWait forgets what the kept messages have blocked so far. The caller has yet to replace the permissions, so that no message
-// that those keep is dropped for the time that others have waited. Session.subMu is held.
-func (s *Session) restartWait(b *Batch) {
-	s.changeStall(s.stall(), notStalled)
-	if s.blockedAt() != 0 {
-		s.update(b, func(r recordEdit) { s.setBlockedAt(r, 0) })
-	}
-}
-
 // noteStall is called when a delivery meets a kept message. Any lock may be held.
 func (s *Session) noteStall() {
 	if s.changeStall(notStalled, stallNoticed) {
@@ -232,11 +208,18 @@ func (s *Session) noteStall() {
 
 // noteBehindStall is called for a new message of a session that has permissions. Session.mu is held.
 func (s *Session) noteBehindStall(name string) {
-	state := s.stall()
-	if state == notStalled || state == stallBlocking || s.permissions.Load().Judge(name) != permission.Send {
-		return
+	if state := s.stall(); state != notStalled && state != stallBlocking && s.permissions.Load().Judge(name) == permission.Send {
+		s.noteBlocked()
 	}
-	if s.changeStall(state, stallBlocking) && s.conn.Load() != nil {
+}
+
+// noteBlocked is called for an allowed message that s cannot send now. Session.mu is held.
+func (s *Session) noteBlocked() {
+	switch state := s.stall(); {
+	case state == notStalled:
+	case s.conn.Load() == nil: // the message is blocked only if it is still there when the client returns
+		s.changeStall(stallHarmless, stallNoticed)
+	case s.changeStall(state, stallBlocking):
 		s.scheduleCheck(laneUrgent)
 	}
 }
@@ -301,8 +284,7 @@ func (v sessionView) surveyBacklog(p *permission.Permissions, now int64) backlog
 // reviewBacklog follows a reconcile of a connected client that may have kept messages. It begins or ends the wait, and schedules the
 // next look at it. No lock is held.
 //
-// Kept messages are dropped only if they still block an allowed one, and the plan has confirmed their denial after the same wait
-// ended.
+// Kept messages are dropped only if the plan has confirmed their denial after the same wait ended.
 func (p *plan) reviewBacklog(b *Batch) {
 	s, dropped := p.s, 0
 	var x backlogSurvey
@@ -314,14 +296,14 @@ func (p *plan) reviewBacklog(b *Batch) {
 		}
 		x = r.surveyBacklog(permissions, b.now)
 		at := s.blockedAt()
-		// What was found behind the kept messages earlier may have moved to disk since.
-		blocks := x.blocks || x.hasPages && (at != 0 || s.stall() == stallBlocking)
-		// A wait that has begun again since the plan was made has another instant.
+		// What was blocked earlier may have expired or moved to disk since.
+		blocks := x.blocks || at != 0 || s.stall() == stallBlocking
+		// A wait that has been extended since the plan was made has another instant.
 		isConfirmed := at != 0 && at == p.confirmedFor
 
 		state := s.stall()
 		switch {
-		case isConfirmed && x.kept > 0 && blocks:
+		case isConfirmed && x.kept > 0:
 			dropped, state = s.dropKept(r.sessionEdit, permissions, waitedCause), notStalled
 			x = backlogSurvey{isComplete: r.status().moving == nil}
 		case x.isStalled && blocks:
@@ -333,8 +315,8 @@ func (p *plan) reviewBacklog(b *Batch) {
 		case x.isComplete:
 			state = notStalled
 		}
-		// An incomplete survey may have missed the blocking message, so it cannot end the wait.
-		if x.isComplete && (x.kept == 0 || !blocks) {
+		// An incomplete survey may have missed a kept message, so it cannot end the wait.
+		if x.isComplete && x.kept == 0 {
 			at = 0
 		}
 		s.changeStall(s.stall(), state)
@@ -412,6 +394,7 @@ func (s *Session) searchPages() {
 const (
 	waitedCause = "they have blocked allowed messages"
 	limitCause  = "allowed messages needed their space"
+	hiddenCause = "a new rule hides that topic"
 )
 
 // yieldBacklog drops the kept messages, because a limit would otherwise cost an allowed one. It reports whether that has made room.
@@ -491,7 +474,7 @@ func (b *Batch) reportDroppedBacklogs() {
 func (x droppedBacklog) nameRule() string {
 	s := x.s
 	for _, u := range s.listSubs() {
-		if u.isSuspended() && topic.Match(u.bare(), x.topic) {
+		if x.cause != hiddenCause && u.isSuspended() && topic.Match(u.bare(), x.topic) {
 			return s.e.sessions.subjectOf(s).nameRefusal(u.bare(), u.QoS)
 		}
 	}

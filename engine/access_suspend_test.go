@@ -199,7 +199,7 @@ func TestBacklogStaysWhileItsClientIsOffline(t *testing.T) {
 	})
 }
 
-func TestNewDenialBeginsTheWaitAgain(t *testing.T) {
+func TestNewDenialExtendsTheWait(t *testing.T) {
 	withBacklog(t, "orders/#", nil, func(x *backlogScene) {
 		x.load(`{allow, all}.`)
 		x.login()
@@ -218,6 +218,83 @@ func TestNewDenialBeginsTheWaitAgain(t *testing.T) {
 		x.elapse(engine.BacklogWait)
 		x.want(3, 1)
 	})
+}
+
+func TestLateReturnExtendsTheWaitOnce(t *testing.T) {
+	for name, event := range map[string]func(*backlogScene){
+		"reconnect": func(*backlogScene) {},
+		"crash":     func(x *backlogScene) { x.restart(0) },
+		"move":      func(x *backlogScene) { x.home = 1 - x.home },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBacklog(t, "orders/#", nil, func(x *backlogScene) {
+				x.load(progressRules(true, 2))
+				x.login()
+				x.device.subscribe("extra/0", 1)
+				x.device.subscribe("extra/1", 1)
+				x.device.giveUp()
+				x.send("orders/1", 3)
+				x.send("news/1", 1)
+				x.load(progressRules(false, 2))
+				x.login()
+				returnLate := func(extras int) {
+					x.device.giveUp()
+					x.elapse(2*engine.BacklogWait + time.Second)
+					x.load(progressRules(false, extras))
+					event(x)
+					x.login()
+				}
+				returnLate(1)
+				x.elapse(engine.BacklogWait - 2*time.Second)
+				x.want(0, 0)
+				returnLate(0)
+				x.elapse(2 * time.Second)
+				x.want(0, 1)
+			})
+		})
+	}
+}
+
+func TestNewDenyRuleThatDiscardsRaisesTheAlarm(t *testing.T) {
+	const hidden = `{deny, all, subscribe, ["orders/1"]}.` + ordersAndNews
+	for name, c := range map[string]struct {
+		filter, before string
+		event          func(*backlogScene)
+		raises         bool
+	}{
+		"a new rule":                   {"orders/#", ordersAndNews, func(*backlogScene) {}, true},
+		"a new rule for a share group": {"$share/g/orders/#", ordersAndNews, func(*backlogScene) {}, true},
+		"a permanent rule":             {"orders/#", hidden, func(*backlogScene) {}, false},
+		"a restart":                    {"orders/#", hidden, func(x *backlogScene) { x.restart(0) }, false},
+		"a restart and a move":         {"orders/#", hidden, func(x *backlogScene) { x.restart(0); x.home = 1 }, false},
+	} {
+		for _, isPaged := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", paged ", isPaged), func(t *testing.T) {
+				if isPaged {
+					forcePaging(t, 8<<10)
+				}
+				withBacklog(t, c.filter, nil, func(x *backlogScene) {
+					x.load(c.before)
+					x.login()
+					x.device.giveUp()
+					x.quiesce()
+					c.event(x)
+					x.send("orders/2", 100)
+					x.send("orders/1", 100)
+					x.load(hidden)
+					x.device.enter(x.home, withToken("ann", "ann"))
+					x.load(hidden) // a second check while the backlog lasts
+					x.until("the end of the queue", func() bool { x.elapse(time.Second); return x.device.isDrained() })
+					x.want(100, 0)
+					all := x.e().Alarms().List()
+					i := slices.IndexFunc(all, func(a engine.Alarm) bool { return a.ID == alarm.BacklogDenied.ID() })
+					if i >= 0 != c.raises || i >= 0 && !(strings.Contains(all[i].Summary, `"device"`) && strings.Contains(all[i].Summary, "denied by: file")) {
+						x.t.Errorf("got the alarms %v, want one that names the client and the rule: %t", all, c.raises)
+					}
+				})
+			})
+		}
+	}
 }
 
 func TestLimitEndsTheWait(t *testing.T) {

@@ -168,7 +168,7 @@ func (s *Session) record(d *persistedState) *StoredSession {
 	}
 	r, clock := new(s.identity(d)), &s.e.timeline
 	r.Connected, r.Begun, r.ExpireAt, r.WillAt = s.conn.Load() != nil, d.mayHaveBegun(), clock.Wall(s.expireAt), clock.Wall(s.willAt)
-	r.BlockedAt = clock.Wall(s.blockedAt())
+	r.BlockedAt = s.packWait(clock.Wall(s.blockedAt()))
 	if mv := s.moving.Load(); mv != nil {
 		r.Arrival, r.Departure = mv.records()
 	}

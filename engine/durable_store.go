@@ -164,6 +164,7 @@ type StoredSession struct {
 	WillAt      int64 // when Will is due; 0 while a client is connected
 
 	// BlockedAt is when denied messages began to block an allowed one, or 0. If a Store loses this field, that wait begins again.
+	// Its digits below a millisecond say by how much new denials have postponed it.
 	BlockedAt int64
 
 	Fence Fence // fence of the last claim to the client ID; zero if there was none

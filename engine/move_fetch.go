@@ -279,7 +279,7 @@ func (m *moves) installArrival(b *Batch, a *claimRequest, in *arrival, st *MoveS
 		x.willAt = b.now + st.WillIn
 	}
 	if st.BlockedFor > 0 {
-		x.BlockedAt = e.timeline.Wall(b.now - st.BlockedFor)
+		x.BlockedAt = e.blockedAtOf(st.BlockedFor, b.now)
 	}
 	e.space.noteAdopted(e.links.sessionOf(in.from), int64(st.size()))
 	s, err := e.install(b, x, func() error {

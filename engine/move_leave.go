@@ -207,7 +207,7 @@ func (s *Session) offer() (st MoveState, err error) {
 				Expiry: x.Expiry, ExpireIn: x.expireIn, Seq: x.Seq, Will: x.Will, WillIn: x.willIn, Subscriptions: x.Subscriptions, Releases: x.Releases,
 			}
 			if at := s.blockedAt(); at != 0 {
-				st.BlockedFor = max(now-at, 1)
+				st.BlockedFor = s.packWait(max(now-at, waitUnit))
 			}
 			s.subState.set(subsChanged, false)
 			if f := r.footprint(); e.guest == nil { // the queues of a lost node have no other place

@@ -103,6 +103,7 @@ const (
 	subsChanged                         // since the session was last offered to another node
 	subsNeedCheck                       // clear only if no subscription is suspended or provisional
 	subsCoverQueue                      // set only if an active subscription matches each undelivered message
+	subsUnchecked                       // a subscription has queued messages without the permissions of a login
 )
 
 func (f subState) has(flag subState) bool { return f&flag != 0 }
@@ -277,7 +278,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		}
 		if f.Group != nil && s.isHiddenSharedDelivery(f) {
 			// Passing it to another member needs the group's lock, which precedes s.mu, so the Batch does that later.
-			b.unfit = append(b.unfit, unfitDelivery{s, s.queue.Pop(), dropWithheld})
+			b.unfit = append(b.unfit, s.hiddenDelivery(s.queue.Pop()))
 			continue
 		}
 		// A stored QoS 2 delivery may have to wait for a commit. Decide then settles the race with a revocation, so that a message
@@ -300,6 +301,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		out := s.begin(b, c, k, f, z)
 		k.ref = nil
 		if out == dropped {
+			b.noteHidden(s, s.newlyHiding(f.Msg.Topic), f.Msg.Topic)
 			s.dropFront(b)
 			continue
 		}
@@ -358,6 +360,7 @@ func (s *Session) resendWindow(b *Batch, c *Conn, z *Zone) bool {
 		if s.flow != nil {
 			s.noteSend(b.now, z)
 		}
+		s.armRetry(b, c, z)
 	}
 	return s.unsent == 0
 }
@@ -392,7 +395,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 		c.queueAt(b, s.storedTo(), b.bytes)
 		b.counts[PacketsPubrelSent]++
 	} else if p.Flags&queue.Open == 0 && s.isHiddenSharedDelivery(p) {
-		b.unfit = append(b.unfit, unfitDelivery{s, *p, dropWithheld})
+		b.unfit = append(b.unfit, s.hiddenDelivery(*p))
 		s.unsent--
 		s.window.Free(p)
 		return true
@@ -404,6 +407,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 		k.ref = nil
 		switch out {
 		case dropped:
+			b.noteHidden(s, s.newlyHiding(p.Msg.Topic), p.Msg.Topic)
 			if s.owesRelease(p) {
 				s.skipToRelease(b, p)
 				return true
@@ -435,7 +439,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 
 // attached prepares the session for a new connection. s.mu is held.
 func (s *Session) attached() {
-	s.expireAt, s.carried = 0, 0
+	s.expireAt, s.carried, s.armed = 0, 0, false
 	if s.link != nil {
 		s.link.endOutage()
 	}
@@ -463,11 +467,15 @@ func (s *Session) armRetry(b *Batch, c *Conn, z *Zone) {
 		return
 	}
 	s.armed = true
-	d := trimAfter
-	if c.version != packet.V5 && z.RetryInterval > 0 {
-		d = min(d, int64(z.RetryInterval))
+	b.e.setTimer(&s.timer, b.now+limitToRetry(trimAfter, c, z))
+}
+
+// limitToRetry shortens a delay of the timer to the retry interval of c, which may be nil. A delivery sets no timer while Session.armed is set.
+func limitToRetry(d int64, c *Conn, z *Zone) int64 {
+	if c != nil && c.version != packet.V5 && z.RetryInterval > 0 {
+		return min(d, int64(z.RetryInterval))
 	}
-	b.e.setTimer(&s.timer, b.now+d)
+	return d
 }
 
 // deadlines checks instants against now, and remembers the earliest one that is not due yet.
@@ -520,7 +528,7 @@ func (s *Session) fire(b *Batch) {
 	if s.window.Len() > 0 || s.flow != nil {
 		a.due(b.now + trimAfter)
 	}
-	s.armed = a.next != 0
+	s.armed = a.next != 0 && a.next == b.now+limitToRetry(a.next-b.now, s.conn.Load(), z)
 	s.mu.Unlock()
 	if a.next != 0 {
 		b.e.setTimer(&s.timer, a.next)
@@ -562,9 +570,11 @@ func (s *Session) retry(b *Batch, a *deadlines, z *Zone) {
 			a.due(b.now + int64(z.RetryInterval))
 			continue
 		}
-		if a.due(p.At+int64(z.RetryInterval)) && (stuck || !s.resend(b, c, p)) {
+		if a.due(p.At + int64(z.RetryInterval)) {
 			a.due(b.now + int64(z.RetryInterval))
-			return
+			if stuck || !s.resend(b, c, p) {
+				return
+			}
 		}
 	}
 }

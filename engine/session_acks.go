@@ -232,7 +232,7 @@ func (s *Session) recordQoS2(b *Batch, c *Conn, id uint16, z *Zone) (known bool,
 	s.rel = s.rel.Put(id, b.now)
 	if z.AwaitRelTimeout > 0 && !s.armed {
 		s.armed = true
-		b.e.setTimer(&s.timer, b.now+int64(z.AwaitRelTimeout))
+		b.e.setTimer(&s.timer, b.now+limitToRetry(int64(z.AwaitRelTimeout), c, z))
 	}
 	return false, packet.Success
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
@@ -392,8 +393,10 @@ func (q sessionEdit) pump() {
 	}
 }
 
-// hasWaitingProducer reports whether retained messages or a replay wait for room in the queue.
+// hasWaitingProducer reports whether retained messages or a replay wait for room in the queue, or a share group passes the session by
+// for lack of it.
 func (v sessionView) hasWaitingProducer() bool {
 	s := v.session
-	return !s.feeds.Empty() || s.readers != nil && !s.readers.parked.Empty()
+	isPassedBy := s.isAwaited() && slices.ContainsFunc(*s.busyIn, func(u *sub) bool { return !u.isSuspended() })
+	return isPassedBy || !s.feeds.Empty() || s.readers != nil && !s.readers.parked.Empty()
 }

@@ -59,7 +59,7 @@ func (e *Engine) newSession(x *StoredSession, zone *zoneRef) *Session {
 		s.username, s.hasUsername = x.Username, x.HasUsername
 		_, s.proof = cutProof(x.Zone)
 		if x.BlockedAt != 0 {
-			s.ensureAccess().blockedAt.Store(e.timeline.Past(x.BlockedAt, e.time()))
+			s.restoreWait(x.BlockedAt)
 		}
 	case kindLink:
 		s.link, zone = &linkSession{epoch: x.Username}, e.links.zone

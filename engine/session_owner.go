@@ -390,7 +390,7 @@ func (s *Session) openRechecked(b *Batch, c *Conn, hs *handshake) (o openResult,
 	// What was denied to the last user was only kept for that user.
 	subscribed, granted := screenOf(s.subs.all()), grantedScreen(s.activeSubs())
 	wasDenied := func(name string) bool { return subscribed.covers(name) && !granted.covers(name) }
-	s.restartWait(b)
+	s.endWait(b)
 	if len(removed) > 0 {
 		s.screen.Store(kept)
 		for _, u := range removed {

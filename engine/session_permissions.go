@@ -25,6 +25,7 @@ func (s *Session) updatePermissions(derive func(old *permission.Permissions) *pe
 
 // holdDeliveries makes all deliveries of s wait for the next reconcile. s.subMu is held.
 func (s *Session) holdDeliveries() {
+	s.noteQueuedUnder(s.permissions.Load())
 	s.updatePermissions(func(*permission.Permissions) *permission.Permissions { return &permission.Permissions{Waits: true} })
 }
 
@@ -104,6 +105,12 @@ func (x *subject) grantAll(old *permission.Permissions, added []*sub, like permi
 	if x.scrutiny.polls {
 		p.RefreshAt = like.RefreshAt
 	}
+	if p.MayWithhold() {
+		s.noteQueuedUnder(old)
+	}
+	if !p.Waits {
+		s.subState.set(subsUnchecked, false)
+	}
 	return p.Reduced(), missing
 }
 
@@ -175,6 +182,7 @@ func (x *subject) grantOneMore(old *permission.Permissions, u *sub) *permission.
 // restoreGrant limits a session that was restored, imported or moved here to the stored parts of its wide filters, and records its
 // suspensions, until its client returns. u is about to be added. s.subMu is held, or s is not yet shared.
 func (s *Session) restoreGrant(u *sub) {
+	s.subState.set(subsUnchecked, true)
 	s.updatePermissions(func(p *permission.Permissions) *permission.Permissions {
 		if p.Listing() == nil && !u.isWide() && !u.isSuspended() {
 			return p
@@ -284,6 +292,9 @@ func (s *Session) mayHaveUngranted() bool {
 func (s *Session) endDrainedCheck(unacknowledged int) {
 	if s.permissions.Load().Listing() == nil || s.moving.Load() != nil {
 		return
+	}
+	if access := s.access.Load(); access != nil && access.queuedUnder.Load() != nil {
+		access.queuedUnder.Store(nil)
 	}
 	s.updatePermissions(func(p *permission.Permissions) *permission.Permissions {
 		if p.HasSuspended() && unacknowledged > 0 {

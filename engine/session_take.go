@@ -56,7 +56,7 @@ func (q sessionEdit) removeDenied(denied func(*slot) bool) int {
 	isConnected := q.session.conn.Load() != nil
 	n, shared := q.session.takeDenied(q.b, func(p *slot) bool { return !(isConnected && p.Flags&queue.Open != 0) && denied(p) })
 	for _, sl := range shared {
-		q.b.unfit = append(q.b.unfit, unfitDelivery{q.session, sl, DropDenied})
+		q.b.unfit = append(q.b.unfit, unfitDelivery{s: q.session, sl: sl, reason: DropDenied})
 	}
 	return n
 }

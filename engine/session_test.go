@@ -346,3 +346,30 @@ func TestRetry(t *testing.T) {
 		})
 	}
 }
+
+func TestRetryIntervalAppliesToEveryResend(t *testing.T) {
+	for _, before := range []string{"nothing", "a QoS 2 publish", "a reconnect"} {
+		t.Run(before, func(t *testing.T) {
+			w := newWorld(t, zone(func(z *Zone) { z.RetryInterval = 3 * time.Second }))
+			s := w.connect(packet.V311, "s", persistent)
+			s.subscribe("t", 1)
+			if before == "a QoS 2 publish" { // its PUBREL has a much later deadline
+				s.say(pub("other", "x", 2, 1))
+				want[*packet.Ack](s)
+				w.pass(4 * time.Second)
+			}
+			w.send("t", "x", 1)
+			if before == "a reconnect" {
+				s.hangUp()
+				w.pass(4 * time.Second)
+				s = w.connect(packet.V311, "s", persistent)
+			}
+			for range 4 {
+				want[*packet.Publish](s)
+				w.pass(2800 * time.Millisecond)
+				s.silent()
+				w.pass(400 * time.Millisecond)
+			}
+		})
+	}
+}

@@ -3,8 +3,10 @@ package engine
 import (
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/permission"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 )
 
@@ -143,6 +145,8 @@ type unfitDelivery struct {
 	s      *Session
 	sl     slot
 	reason string // why it ends if no member takes it
+	// hiddenBy is the result of Session.newlyHiding for its topic.
+	hiddenBy *permission.Permissions
 }
 
 // setAsideIfTooLarge removes the first delivery of the queue, whose message is that of k, if it exceeds the Maximum Packet Size of c
@@ -152,7 +156,7 @@ func (s *Session) setAsideIfTooLarge(b *Batch, c *Conn, k *fanout) bool {
 	if s.kind == kindLink || p.QoS == 0 || !p.Matches(p.Group) || !c.findsTooLarge(b, k, p) {
 		return false
 	}
-	b.unfit = append(b.unfit, unfitDelivery{s, s.queue.Pop(), DropTooLarge})
+	b.unfit = append(b.unfit, unfitDelivery{s: s, sl: s.queue.Pop(), reason: DropTooLarge})
 	return true
 }
 
@@ -234,6 +238,7 @@ func (s *Session) markBusy(o offer) (declined bool) {
 			s.busyIn = new([]*sub)
 		}
 		*s.busyIn = append(*s.busyIn, o.to)
+		s.noteBlocked()
 	}
 	return o.need == needRoom
 }
@@ -453,7 +458,10 @@ func (b *Batch) noteMember(u *sub) {
 func (b *Batch) balanceGroups() {
 	for i := 0; i < len(b.unfit); i++ {
 		x := b.unfit[i]
-		x.s.discardDeliveries(b, []slot{x.sl}, x.reason)
+		name, withheld := strings.Clone(x.sl.Msg.Topic), b.counts[MessagesWithheld]
+		if x.s.discardDeliveries(b, []slot{x.sl}, x.reason); b.counts[MessagesWithheld] > withheld { // no member has taken it
+			b.noteHidden(x.s, x.hiddenBy, name)
+		}
 	}
 	if len(b.unfit) > 0 {
 		b.unfit = nil

@@ -180,9 +180,10 @@ func (n *Node) applyLists() {
 func (n *Node) reviseUsers(ctx context.Context, among []string, changed func(username string) bool) {
 	select {
 	case <-n.serving:
-		if n.acl.inEffect().invalid == nil { // otherwise the sessions are checked later
-			_ = n.engine.ReviseUsers(ctx, &n.acl, among, changed) // it fails only when the node stops
+		if n.acl.inEffect().invalid != nil { // the engine may not know that yet, and must suspend nothing for a precaution
+			n.reviseAccess()
 		}
+		_ = n.engine.ReviseUsers(ctx, &n.acl, among, changed) // it fails only when the node stops
 	case <-ctx.Done():
 	}
 }

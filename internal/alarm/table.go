@@ -369,7 +369,7 @@ var (
 	BacklogDenied = declare("backlog_denied", Definition{
 		Severity: Warning, Title: "Queued messages were dropped because the access rules deny them",
 		Logged: true, Lifetime: time.Hour, Page: "acl",
-		Cause:  "Within the last hour, denied messages of a client were dropped, because they blocked allowed ones or filled its queue.",
+		Cause:  "Within the last hour, queued messages of a client were dropped: denied ones blocked allowed ones or filled its queue, or a new deny rule hid their topic.",
 		Advice: "If the denial is a mistake, correct the rule; see [When access changes](access-rules.md#when-access-changes)",
 	})
 	PublishUnmatched = declare("publish_unmatched", Definition{

@@ -55,6 +55,9 @@ func (p *Permissions) Listing() *Listing {
 // IsWaiting is p.Waits for a p that may be nil.
 func (p *Permissions) IsWaiting() bool { return p != nil && p.Waits }
 
+// MayWithhold reports whether p, or the permissions that it waits for, may hide a topic from an active subscription.
+func (p *Permissions) MayWithhold() bool { return p.hasPartial || p.Waits }
+
 // With returns p with the grant g, which replaces that of a subscription with the same name.
 func (p *Permissions) With(g Grant) *Permissions {
 	next := *p

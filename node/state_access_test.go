@@ -1,0 +1,98 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+func TestEveryStateEndsAWithdrawnRight(t *testing.T) {
+	t.Parallel()
+	values := map[string]string{"node.data_dir": t.TempDir(), "cluster.listen": "off", "listener.tcp.external": "127.0.0.1:0", "mqtt.trust_usernames": "on"}
+	n, err := Start(t.Context(), Options{Settings: testkit.NodeSettings(values), Output: t.Output()})
+	testkit.Must(t, err)
+	defer n.Close(context.Background())
+	change := func(t *testing.T, item string) {
+		t.Helper()
+		w, r := httptest.NewRecorder(), httptest.NewRequest("PATCH", "http://localhost/api/lacewing/v1/acl/groups", strings.NewReader(`{"items": [{"name": "g", `+item+`}]}`))
+		if n.httpHandler(impl.Control).ServeHTTP(w, r); w.Code != 200 || !strings.Contains(w.Body.String(), `"pending_nodes":[]`) {
+			t.Fatalf("got %d and %s", w.Code, w.Body)
+		}
+	}
+	change(t, `"rules": [{"permission": "allow", "action": "subscribe", "topic": "t"}], "add_members": [{"username": "ann"}, {"username": "bob"}]`)
+	connect := func(name string) *testclient.Client {
+		for _, l := range n.Listening() {
+			if strings.HasPrefix(l.Name, "mqtt:tcp") {
+				c, err := testclient.Dial(l.Address, packet.Connect{Version: packet.V5, ClientID: name, Username: name, HasUsername: true})
+				testkit.Must(t, err)
+				t.Cleanup(func() { c.Close() })
+				testkit.Must(t, c.Subscribe("t", 1))
+				return c
+			}
+		}
+		panic("the node has no TCP listener")
+	}
+	ann, bob := connect("ann"), connect("bob")
+	publish := func(t *testing.T, payload string) {
+		_, err := n.engine.Publish(&engine.Message{Topic: "t", Payload: []byte(payload), QoS: 1})
+		testkit.Must(t, err)
+	}
+	want := func(t *testing.T, c *testclient.Client, payload string) {
+		t.Helper()
+		if m, err := c.Message(); err != nil || string(m.Payload) != payload {
+			t.Fatalf("got %q and %v, want %q", m.Payload, err, payload)
+		}
+	}
+	isHeld := func() bool {
+		s, _ := n.engine.Session("ann")
+		return s.AwaitsAccess
+	}
+	// A node that cannot judge holds the deliveries, and the others suspend the subscription.
+	withdraw := func(t *testing.T, holds, expires bool) {
+		if expires {
+			change(t, fmt.Sprintf(`"add_members": [{"username": "ann", "until": %q}]`, time.Now().Add(2*time.Second).Format(time.RFC3339)))
+			testkit.Eventually(t, "the expiry", isHeld)
+		} else {
+			change(t, `"remove_members": ["ann"]`)
+		}
+		publish(t, "denied")
+		want(t, bob, "denied")
+		if isSuspended := n.engine.SubscriptionsOf("ann")[0].Suspended; isHeld() != holds || isSuspended == holds {
+			t.Fatalf("got held %t and suspended %t, want held %t", isHeld(), isSuspended, holds)
+		}
+		change(t, `"add_members": [{"username": "ann"}]`)
+		publish(t, "allowed")
+		if want(t, bob, "allowed"); holds {
+			want(t, ann, "denied")
+		}
+		want(t, ann, "allowed")
+	}
+	for c := range gate.Condition(len(gate.Facts{})) {
+		if c == gate.Outside || c == gate.Expected || c == gate.Refused { // these disconnect their clients
+			continue
+		}
+		n.gate.Set(c, errors.New("a reason"))
+		s := gate.Derive(n.gate.Facts())
+		t.Run(fmt.Sprint(s.State, " by condition ", c), func(t *testing.T) {
+			if withdraw(t, s.Check(gate.Handover) != nil, false); c == gate.PluginFailed {
+				withdraw(t, true, true)
+			}
+		})
+		n.gate.Set(c, nil)
+	}
+	t.Run("rules that cannot be read", func(t *testing.T) {
+		n.acl.cluster.Store(newACLStandIn(errors.New("a reason")))
+		withdraw(t, true, false)
+	})
+}

@@ -419,4 +419,6 @@ func TestCorrectedMistakesFollowTheAccessModel(t *testing.T) {
 		run(fmt.Sprint("progress with seed ", seed), seed, runProgressModel)
 	}
 	run("a check that causes a refresh", 84, runMistakeModel)
+	run("a correction behind a page", 129, runMistakeModel)
+	run("a correction during a move", 347, runMistakeModel)
 }

@@ -142,7 +142,7 @@ func (s *Session) reconcile(b *Batch, k *check) progress {
 		}
 		wasBlocked := s.blockedAt() != 0
 		if p.conn != nil && (change.hasLost || wasBlocked || s.stall() != notStalled) {
-			p.reviewBacklog(b)
+			p.reviewBacklog(b, change.hasGained)
 		}
 		k.hasNews = k.hasNews || change.hasLost || !wasBlocked && p.dueAt != 0
 		return p.progress
@@ -349,6 +349,7 @@ type change struct {
 	suspended   []*sub
 	reactivated int
 	hasLost     bool // a subscription has been suspended, or has lost a part
+	hasGained   bool // a subscription is allowed again, or has gained a part
 	wakes       bool // deliveries that were blocked may be able to continue
 }
 
@@ -385,6 +386,9 @@ func (p *plan) applyConnected(b *Batch, c *change) {
 	// A provisional subscription has been suspended before, so its denial is not new.
 	c.hasLost = slices.ContainsFunc(p.subs, func(u subReview) bool {
 		return u.from == subActive && u.to == subSuspended || u.toParts.Union(u.parts()) != u.toParts
+	})
+	c.hasGained = slices.ContainsFunc(p.subs, func(u subReview) bool {
+		return u.from != subActive && u.to == subActive || u.parts().Union(u.toParts) != u.parts()
 	})
 	if c.hasLost {
 		s.extendWait(b, p.scrutiny.isNewLogin)

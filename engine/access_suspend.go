@@ -285,7 +285,7 @@ func (v sessionView) surveyBacklog(p *permission.Permissions, now int64) backlog
 // next look at it. No lock is held.
 //
 // Kept messages are dropped only if the plan has confirmed their denial after the same wait ended.
-func (p *plan) reviewBacklog(b *Batch) {
+func (p *plan) reviewBacklog(b *Batch, hasGained bool) {
 	s, dropped := p.s, 0
 	var x backlogSurvey
 	s.update(b, func(r recordEdit) {
@@ -315,8 +315,9 @@ func (p *plan) reviewBacklog(b *Batch) {
 		case x.isComplete:
 			state = notStalled
 		}
-		// An incomplete survey may have missed a kept message, so it cannot end the wait.
-		if x.isComplete && x.kept == 0 {
+		// An incomplete survey may have missed a kept message. It ends the wait only after a possible correction, because the
+		// backlog may be sent before the next survey, and a later one must not inherit the wait.
+		if x.kept == 0 && (x.isComplete || hasGained) {
 			at = 0
 		}
 		s.changeStall(s.stall(), state)

@@ -288,7 +288,8 @@ func TestNewDenyRuleThatDiscardsRaisesTheAlarm(t *testing.T) {
 					x.want(100, 0)
 					all := x.e().Alarms().List()
 					i := slices.IndexFunc(all, func(a engine.Alarm) bool { return a.ID == alarm.BacklogDenied.ID() })
-					if i >= 0 != c.raises || i >= 0 && !(strings.Contains(all[i].Summary, `"device"`) && strings.Contains(all[i].Summary, "denied by: file")) {
+					isNamed := i >= 0 && strings.Contains(all[i].Summary, `"device"`) && strings.Contains(all[i].Summary, "denied by: file")
+					if isRaised := i >= 0; isRaised != c.raises || isNamed != c.raises {
 						x.t.Errorf("got the alarms %v, want one that names the client and the rule: %t", all, c.raises)
 					}
 				})

@@ -97,7 +97,7 @@ func moveStateIn(a api.PeerMoveState) engine.MoveState {
 			RetainHandling: byte(x.RetainHandling), ID: uint32(x.Id),
 		}
 		sub.Given, sub.Owed = textIn(x.Given)
-		sub.Assigned, sub.Parts = x.Assigned, engine.NewParts(x.Parts)
+		sub.Assigned, sub.Parts, sub.GroupGrants = x.Assigned, engine.NewParts(x.Parts), engine.NewParts(x.GroupGrants)
 		s.Subscriptions = append(s.Subscriptions, sub)
 	}
 	for _, x := range a.Releases {
@@ -125,6 +125,7 @@ func MoveStateOut(s engine.MoveState) api.PeerMoveState {
 		a.Subscriptions = append(a.Subscriptions, api.PeerMoveSubscription{
 			Filter: x.Filter, Share: x.Share, Qos: int(x.QoS), NoLocal: x.NoLocal, RetainAsPublished: x.RetainAsPublished,
 			RetainHandling: int(x.RetainHandling), Id: int64(x.ID), Given: textOut(x.Given, x.Owed), Assigned: x.Assigned, Parts: x.Parts.List(),
+			GroupGrants: x.GroupGrants.List(),
 		})
 	}
 	for _, x := range s.Releases {

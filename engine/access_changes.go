@@ -23,6 +23,8 @@ type revocation struct {
 
 	hasInvalidRules atomic.Bool // the node's own rules cannot be read, and deny everything
 
+	followsGroups, omitsGroupGrants atomic.Bool // see access_groups.go
+
 	inDoubt       callback[func() bool] // see SetLoginDoubt
 	loginCheck    callback[LoginCheck]
 	logins        atomic.Uint64 // number of calls to RecheckLogins and RecheckLogin
@@ -105,7 +107,8 @@ func (e *Engine) recheckSessions(ctx context.Context, usernames []string, isDue 
 
 // recheck reconciles s, and leaves the rest to the accessQueue. It reports whether a connected client waits for that.
 func (s *Session) recheck() (isUrgent bool) {
-	if s.conn.Load() == nil && s.permissions.Load().Listing() == nil && !s.needsCheck() { // it already queues all that it could get
+	queuesAll := s.conn.Load() == nil && s.permissions.Load().Listing() == nil && !s.needsCheck() // it cannot gain anything
+	if queuesAll && !s.dependsOnGroups() {
 		return false
 	}
 	b := s.e.borrowBatch()

@@ -404,7 +404,7 @@ func (m *accessModel) noteCrash(node int) {
 // replaceUser deletes the user of c with its session, and enrolls a successor with the same names, which must inherit nothing.
 func (m *accessModel) replaceUser(c *modelClient, node int) {
 	for _, w := range m.cluster.nodes {
-		_, err := w.e.EndSessionsOf(m.t.Context(), engine.UsernameAccount, []string{c.username()})
+		_, err := w.e.EndSessionsOf(m.t.Context(), engine.SessionSelection{Account: engine.UsernameAccount, Names: []string{c.username()}})
 		testkit.Must(m.t, err)
 	}
 	m.cluster.quiesce()

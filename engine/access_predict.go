@@ -130,7 +130,7 @@ func (p *Predictor) Subscribe(sent string) Prediction {
 		if replay != nil {
 			requests = append(requests, permission.Request{Name: replayName(replay.prefix + bare), Action: ActionReplay})
 		}
-		return p.decideFilter(slices.Values(requests))
+		return p.decideSub(slices.Values(requests))
 	})
 	if out.Verdict == Deny {
 		return out
@@ -170,9 +170,28 @@ func (u grantedSub) listWithheld(after, before *permission.Permissions) (found [
 	return found
 }
 
+// decideSub is decideFilter with the limits of a replay.
+func (p *Predictor) decideSub(requests iter.Seq[permission.Request]) Prediction {
+	all := slices.Collect(requests)
+	out, replay := p.decideFilter(all), slices.IndexFunc(all, isReplayRequest)
+	if out.Verdict != Allow || replay < 0 {
+		return out
+	}
+	var refusal string
+	switch out.Parts, refusal = p.x.limitReplay(all[0], all[replay], out.Parts, p.answers()); {
+	case refusal == "":
+		return out
+	case p.missing&FactLogin != 0 && p.x.s.e.HasLogins(): // it may be a superuser, or have rules of its own
+		return Prediction{Missing: "the client's " + FactLogin.String(), Steps: out.Steps}
+	}
+	return refusedBy(out.Steps, "groups", refusal)
+}
+
+func isReplayRequest(r permission.Request) bool { return r.Action == ActionReplay }
+
 // decideFilter is decideAll for the requests of a subscription, whose filter may be granted in parts.
-func (p *Predictor) decideFilter(requests iter.Seq[permission.Request]) Prediction {
-	x, all := p.x, slices.Collect(requests)
+func (p *Predictor) decideFilter(all []permission.Request) Prediction {
+	x := p.x
 	out := p.decideAll(slices.Values(all))
 	if out.Verdict == Allow || !x.who.WideFilters {
 		out.NeedsWideFilters = out.Verdict == Deny && len(all) == 1 && x.needsWideFilters(all[0], p.answers())
@@ -186,7 +205,7 @@ func (p *Predictor) decideFilter(requests iter.Seq[permission.Request]) Predicti
 	if parts == "" {
 		return out
 	}
-	if i := slices.IndexFunc(all, func(r permission.Request) bool { return r.Action == ActionReplay }); i >= 0 {
+	if i := slices.IndexFunc(all, isReplayRequest); i >= 0 {
 		if replay := p.decide(all[i]); replay.Verdict != Allow {
 			return replay
 		}
@@ -220,7 +239,7 @@ func (p *Predictor) predictLogin(yield func(*sub, Prediction) bool) {
 		if isExcused[u] {
 			out.Parts = u.parts()
 		} else if !p.x.isExempt(u) {
-			out = p.decideFilter(u.requests)
+			out = p.decideSub(u.requests)
 		}
 		if !yield(u, out) {
 			return

@@ -106,6 +106,9 @@ type subReview struct {
 	from, to            standing
 	assigned, isAllowed bool // as in sub
 	toParts             Parts
+	toGroupGrants       Parts
+	// hasLostGroupGrant is for an offline session. endsDeparture means that only the present rules then say what the subscription queues.
+	hasLostGroupGrant, endsDeparture bool
 }
 
 func (u subReview) isChanged() bool { return u.to != u.from || u.toParts != u.parts() }
@@ -157,7 +160,9 @@ func (x *subject) plan(why causes, k *check) *plan {
 	p.now, p.unreachable = k.since, k.unreachable
 	s.subMu.Lock()
 	for _, u := range s.subs.all() {
-		p.subs = append(p.subs, subReview{sub: u, from: u.standing(), to: u.standing(), toParts: u.parts(), assigned: u.assigned, isAllowed: u.wasAllowed})
+		p.subs = append(p.subs, subReview{
+			sub: u, from: u.standing(), to: u.standing(), toParts: u.parts(), toGroupGrants: u.groupGrants(), assigned: u.assigned, isAllowed: u.wasAllowed,
+		})
 	}
 	p.mayHaveUngranted = s.mayHaveUngranted()
 	s.subMu.Unlock()
@@ -184,7 +189,7 @@ func (x *subject) plan(why causes, k *check) *plan {
 		switch {
 		case u.from == subSuspended:
 			p.reviewSuspended(u, f)
-		case x.conn == nil: // only the next login has all facts, so an offline session loses nothing
+		case x.conn == nil: // only the next login has all facts, so this takes nothing from an offline session
 			u.isAllowed = f.allowed
 			if f.allowed && p.mayWidenOffline(f) {
 				u.toParts = u.toParts.Union(f.parts)
@@ -192,6 +197,7 @@ func (x *subject) plan(why causes, k *check) *plan {
 		default:
 			p.reviewActive(u, f)
 		}
+		p.reviewGroupGrants(u, f)
 		p.hasActive = p.hasActive || u.to != subSuspended
 	}
 	if x.conn != nil && p.mayHaveUngranted {
@@ -369,12 +375,15 @@ func (p *plan) apply(b *Batch, state uint32) (c change, isFinal bool) {
 	p.subs = slices.DeleteFunc(p.subs, func(u subReview) bool { return s.subs.get(u.name) != u.sub })
 	remaining := p.why
 	if p.conn == nil {
-		p.applyOffline(b)
+		p.applyOffline(b, &c)
 	} else {
 		wasBlocked := s.permissions.Load().IsWaiting() || s.stall() != notStalled
 		p.applyConnected(b, &c)
 		c.wakes = wasBlocked && !p.holds || c.reactivated > 0
 		remaining = p.remainingCauses()
+	}
+	for _, u := range p.subs {
+		s.setGroupGrants(b, u.sub, u.toGroupGrants)
 	}
 	return c, s.outdated.CompareAndSwap(state, (state+outdatedStep)&^uint32(allCauses)|uint32(remaining))
 }
@@ -441,13 +450,13 @@ func (p *plan) remainingCauses() causes {
 	return p.why&byClearedCache | byExpiry
 }
 
-// applyOffline lets an offline session also queue what the rules now allow. It never queues less than when its client left, so a mistake
-// in the rules that is corrected before the client returns costs it nothing. Session.subMu is held.
-func (p *plan) applyOffline(b *Batch) {
+// applyOffline lets an offline session also queue what the rules now allow. Apart from its group grants, it never queues less than when
+// its client left, so a mistake in the rules that is corrected before the client returns costs it nothing. Session.subMu is held.
+func (p *plan) applyOffline(b *Batch, c *change) {
 	s, old := p.s, p.s.permissions.Load()
-	revives := slices.ContainsFunc(p.subs, subReview.isChanged)
+	revives := slices.ContainsFunc(p.subs, func(u subReview) bool { return u.isChanged() && !u.hasLostGroupGrant })
 	losesGrant := slices.ContainsFunc(p.subs, func(u subReview) bool { return u.to == subProvisional && !u.isAllowed })
-	if !revives && (old.Listing() == nil || losesGrant) {
+	if !p.applyLostGroupGrants(b, c) && !revives && (old.Listing() == nil || losesGrant) {
 		return
 	}
 	p.widenOffline() // first, so that the router never matches what the permissions lack
@@ -455,7 +464,7 @@ func (p *plan) applyOffline(b *Batch) {
 		if u.isQueuingOffline() {
 			s.setParts(b, u.sub, u.toParts)
 		}
-		if u.to != u.from {
+		if u.to != u.standing() {
 			s.setStanding(b, u.sub, u.to)
 		}
 	}

@@ -88,7 +88,7 @@ func (r *sessionTable) subjectOf(s *Session) *subject {
 		r.mu.RUnlock()
 		return c.subject()
 	}
-	x := &subject{s: s, isComplete: l != nil, policy: e.policy(), scrutiny: e.scrutinyFor(0), answers: s.leftAnswers()}
+	x := &subject{s: s, isComplete: l != nil, policy: e.offlinePolicy(), scrutiny: e.scrutinyFor(0), answers: s.leftAnswers()}
 	info, t := &x.info, e.tenants.of(s.clientID)
 	*info = ClientInfo{ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, Zone: s.zone.Load().name}
 	info.Mountpoint, info.Tenant = s.mountpoint(), t.nameOrEmpty()
@@ -169,6 +169,18 @@ func (j *judge) decideSub(u *sub) finding {
 	if j.isExempt(u) {
 		return finding{allowed: true}
 	}
+	if f := j.decideFilter(u); !f.allowed || u.reader == nil {
+		return f
+	}
+	parts, refusal := j.limitReplay(u.request(), u.replayRequest(), j.found.parts, j)
+	if j.found.parts = parts; refusal != "" {
+		j.found.allowed, j.found.denied = false, u.replayRequest()
+	}
+	return j.found
+}
+
+// decideFilter decides the requests of u, whose filter may be granted in parts.
+func (j *judge) decideFilter(u *sub) finding {
 	if f := j.decide(u.requests); f.allowed || f.denied != u.request() {
 		return f
 	}

@@ -68,8 +68,11 @@ func (s *Session) setStanding(b *Batch, u *sub, to standing) {
 	b.noteMember(u)
 }
 
-// noteStanding updates the flag that spares the search for subscriptions that need a check. s.subMu is held.
+// noteStanding updates the flags that spare the search for subscriptions that need a check. s.subMu is held.
 func (s *Session) noteStanding(u *sub) {
+	if u.groupGrants() != "" {
+		s.subState.set(subsHaveGroupGrants, true)
+	}
 	if u.needsCheck() {
 		s.subState.set(subsNeedCheck, true)
 	}

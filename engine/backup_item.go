@@ -81,7 +81,7 @@ func validateBackupSession(s *StoredSession) error {
 		return fmt.Errorf("invalid session %.80q", s.ClientID)
 	}
 	for _, u := range s.Subscriptions {
-		if !topic.ValidFilter(bareFilter(u.Filter)) || u.ID > packet.MaxSubscriptionID || !u.Parts.IsValid() {
+		if !topic.ValidFilter(bareFilter(u.Filter)) || u.ID > packet.MaxSubscriptionID || !u.Parts.IsValid() || !u.GroupGrants.IsValid() {
 			return fmt.Errorf("subscription %.80q: %w", u.Name(), ErrBadTopic)
 		}
 	}

@@ -522,7 +522,7 @@ func (n *RestoreEstimate) Add(x *BackupItem) {
 		}
 		n.fixed.add(journalSession+size, memorySession+size)
 		for _, u := range x.Session.Subscriptions {
-			size := int64(len(u.Filter) + len(u.Parts))
+			size := int64(len(u.Filter) + len(u.Parts) + len(u.GroupGrants))
 			n.fixed.add(journalSubscription+size, memorySubscription+size)
 		}
 	case BackupResume, BackupOutbox:

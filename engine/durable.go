@@ -238,12 +238,15 @@ func (s *Session) putSub(b *Batch, u, old *sub) {
 // repeats reports whether u replaces old without changing its stored form. The session's mu is held.
 func (u *sub) repeats(old *sub) bool {
 	return old != nil && old != u && old.Subscription == u.Subscription && u.feed == nil && u.reader == nil && old.reader == nil &&
-		old.standing() == u.standing() && old.assigned == u.assigned && old.parts() == u.parts()
+		old.standing() == u.standing() && old.assigned == u.assigned && old.parts() == u.parts() && old.groupGrants() == u.groupGrants()
 }
 
 // record returns the stored form of u. The session's mu is held.
 func (u *sub) record() *StoredSubscription {
 	x := &StoredSubscription{Subscription: u.Subscription, Assigned: u.assigned, Parts: u.parts()}
+	if !u.s.e.revocation.omitsGroupGrants.Load() {
+		x.GroupGrants = u.groupGrants()
+	}
 	if f := u.feed; f != nil {
 		x.Owed, x.Given = f.owed, f.given
 	} else if u.reader != nil {
@@ -258,7 +261,9 @@ func (u *sub) record() *StoredSubscription {
 }
 
 // stored returns the approximate size of u in the store, in bytes.
-func (u *sub) stored() int64 { return int64(sizeSubscription + len(u.name) + len(u.parts())) }
+func (u *sub) stored() int64 {
+	return int64(sizeSubscription + len(u.name) + len(u.parts()) + len(u.groupGrants()))
+}
 
 // number assigns the next sequence number of s. It skips numbers whose packet identifier is in use in the window. s.mu
 // is held.

@@ -188,6 +188,9 @@ type StoredSubscription struct {
 	// Parts limit a wide filter. If a Store loses this field, the session queues all topics of the filter until the client's next
 	// login, which withholds those that are not allowed.
 	Parts Parts
+	// GroupGrants are what access groups have allowed of the filter. If a Store loses this field, the offline session keeps queuing what
+	// they stop allowing while the node is down.
+	GroupGrants Parts
 }
 
 // StoredArrival is the state of a session's move to this node. design/MOVE.md describes the protocol. Marked, Done and Later

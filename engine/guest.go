@@ -88,6 +88,10 @@ func (e *Engine) NewGuest(o GuestOptions) (*Engine, error) {
 	g.draining.Store(true)
 	e.cluster.addGuest(g)
 	g.guest.followHost()
+	g.revocation.omitsGroupGrants.Store(e.revocation.omitsGroupGrants.Load())
+	if e.revocation.followsGroups.Load() { // the other nodes are about to send what they have queued for the lost one
+		g.FollowGroups()
+	}
 	return g, nil
 }
 

@@ -79,7 +79,7 @@ func (st *MoveState) size() int {
 	}
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]
-		n += sizeSession + len(x.Filter) + len(x.Share) + len(x.Given) + len(x.Parts)
+		n += sizeSession + len(x.Filter) + len(x.Share) + len(x.Given) + len(x.Parts) + len(x.GroupGrants)
 	}
 	return n
 }

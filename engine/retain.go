@@ -232,8 +232,14 @@ func (r *retainer) put(b *Batch, m *Message) {
 
 // clear removes the retained message of m's topic and reports whether there was one. If the change is replicated, clear
 // sets m.stamp.
-func (r *retainer) clear(b *Batch, m *Message) bool {
+func (r *retainer) clear(b *Batch, m *Message) bool { return r.clearIf(b, m, nil) }
+
+// clearIf is clear, unless isDue is set and returns false for the present entry, which may be nil.
+func (r *retainer) clearIf(b *Batch, m *Message, isDue func(*retained.Entry) bool) bool {
 	return r.apply(b, m.Topic, func(old *retained.Entry) (retained.Change, bool) {
+		if isDue != nil && !isDue(old) {
+			return retained.Change{}, false
+		}
 		stamp := r.stamp(b, m, old)
 		message.StateOf(m).Stamp = stamp
 		return retained.Change{Removed: stamp, Persist: r.persists(r.options.Load())}, true
@@ -387,6 +393,23 @@ func (e *Engine) CleanRetained(filter string) int {
 			b.replicateRetained(nil, &m)
 		}
 		b.writeTouched()
+	}
+	return n
+}
+
+// CleanRetainedBefore is [Engine.CleanRetained] for the messages that were received no later than the given time.
+func (e *Engine) CleanRetainedBefore(filter string, at time.Time) (n int) {
+	b := e.borrowBatch()
+	defer b.release()
+	for old := range e.RetainedMatching(filter, "") {
+		m := Message{Topic: old.Topic, Sys: old.Sys, Inside: true}
+		// The test is made under the table's lock, because a newer message may have replaced old.
+		if e.retainer.clearIf(b, &m, func(r *retained.Entry) bool { return r != nil && !r.Msg.At.After(at) }) {
+			b.replicateRetained(nil, &m)
+			if n++; n%feedChunk == 0 {
+				b.writeTouched()
+			}
+		}
 	}
 	return n
 }

@@ -55,6 +55,7 @@ func (s *Session) resumeFeed(u *sub, x *StoredSubscription) {
 	x, state := x.cutStanding()
 	u.suspended.Store(state == subSuspended)
 	u.storeParts(NewParts(x.Parts.List())) // the router relies on distinct parts
+	u.storeGroupGrants(NewParts(x.GroupGrants.List()))
 	u.provisional, u.assigned = state == subProvisional, x.Assigned
 	if at := storedPosition(x); at != nil {
 		s.startReader(u, at)

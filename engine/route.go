@@ -23,6 +23,8 @@ type sub struct {
 
 	// granted has the parts of a wide filter, or is nil; see access.go. Changed with Session.subMu held.
 	granted atomic.Pointer[Parts]
+	// byGroups has the group grants, or is nil; see access_groups.go. Changed like granted.
+	byGroups atomic.Pointer[Parts]
 
 	node  *filterNode
 	group *shareGroup // nil for an ordinary subscription

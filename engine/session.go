@@ -99,11 +99,12 @@ type Session struct {
 type subState uint8
 
 const (
-	subsClosed     subState = 1 << iota // no further subscriptions are accepted
-	subsChanged                         // since the session was last offered to another node
-	subsNeedCheck                       // clear only if no subscription is suspended or provisional
-	subsCoverQueue                      // set only if an active subscription matches each undelivered message
-	subsUnchecked                       // a subscription has queued messages without the permissions of a login
+	subsClosed          subState = 1 << iota // no further subscriptions are accepted
+	subsChanged                              // since the session was last offered to another node
+	subsNeedCheck                            // clear only if no subscription is suspended or provisional
+	subsCoverQueue                           // set only if an active subscription matches each undelivered message
+	subsUnchecked                            // a subscription has queued messages without the permissions of a login
+	subsHaveGroupGrants                      // clear only if no subscription has any
 )
 
 func (f subState) has(flag subState) bool { return f&flag != 0 }

@@ -230,6 +230,11 @@ func (p *plan) widenOffline() {
 				departure = departure.With(wholeGrant(listing, u))
 			}
 		}
+		for _, u := range p.subs {
+			if u.endsDeparture {
+				departure = departure.Without(u.name)
+			}
+		}
 		next := now.Or(departure)
 		next.Spared = departure.Spared
 		return next
@@ -241,8 +246,13 @@ func (x *subject) isGrantedWholly(u *sub) bool {
 	if !u.hasWildcard() {
 		return true
 	}
-	g, missing := x.grant(x.policy.List(x.who, x.answers), u)
-	return !g.Partial && len(missing) == 0
+	isWhole := func(policy *permission.Policy) bool {
+		g, missing := policy.List(x.who, x.answers).Grant(x.describeSub(u), x.answers)
+		return !g.Partial && len(missing) == 0
+	}
+	// Groups only allow, so they cannot make a grant partial. Their rules may be too many to list for each filter.
+	others := x.policy.WithoutGroups(&x.info)
+	return others != nil && isWhole(others) || isWhole(&x.policy)
 }
 
 // refreshTimeOf returns the instant at which the first answer about u expires, or 0. It calls no rules, so Session.subMu may be held.

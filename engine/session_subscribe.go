@@ -37,7 +37,7 @@ func (t *subTable) count(u *sub, d int32) {
 	if u == nil {
 		return
 	}
-	size := len(u.name)
+	size := len(u.name) + len(u.groupGrants())
 	for filter := range u.parts().All() {
 		size += len(filter) + partMemory
 	}
@@ -396,7 +396,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 	}
 	if replay != nil {
 		var code packet.ReasonCode
-		code, at.reason = c.admitReplay(b, at.replay, &x)
+		code, at.reason = c.admitReplay(b, at.replay, &x, &parts)
 		if code.Failed() || at.replay.isPending() {
 			return code
 		}
@@ -463,6 +463,10 @@ func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, cod
 // The hooks run afterward, unless u is suspended.
 func (s *Session) subscribe(b *Batch, c *Conn, u *sub, replay *replayRequest) (existed bool, code packet.ReasonCode) {
 	e, x := s.e, u.Subscription
+	if replay == nil && s.isGroupMember() {
+		granted, _ := e.sessions.subjectOf(s).findGroupGrants(u)
+		u.storeGroupGrants(granted)
+	}
 	s.subMu.Lock()
 	// A replaced connection may still have input. Its SUBSCRIBE counts only while the session belongs to the same user.
 	if s.subState.has(subsClosed) || s.isStub() || (c != nil && s.conn.Load() != c && s.names().Username != c.username) {
@@ -678,7 +682,7 @@ func (s *Session) noteSuspension(b *Batch, u *sub, provisional bool) {
 	s.putSub(b, u, u)
 }
 
-// noteParts stores the changed parts of u. before is the stored size that u had.
+// noteParts stores the changed parts or group grants of u. before is the stored size that u had.
 func (s *Session) noteParts(b *Batch, u *sub, before int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -165,6 +165,9 @@ func (e *Engine) install(b *Batch, x *sessionSeed, admit func() error) (*Session
 	if err := s.install(b, x, admit); err != nil {
 		return nil, err
 	}
+	if s.dependsOnGroups() { // they may have changed while it was on its way
+		s.scheduleRest(s.reconcile(b, &check{since: b.now}))
+	}
 	return s, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"runtime"
 	"slices"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/fold"
@@ -102,7 +103,7 @@ func (r *sessionTable) appendRing(to []*Session, key uint64) (_ []*Session, ok b
 // depend on the number of clients.
 func (e *Engine) RecheckAccounts(ctx context.Context, account Account, names []string) error {
 	e.revocation.logins.Add(1)
-	e.eachSessionOfAccounts(ctx, account, names, func(s *Session) {
+	e.eachSelectedSession(ctx, SessionSelection{Account: account, Names: names}, func(s *Session) {
 		if c := s.conn.Load(); c != nil {
 			b := e.borrowBatch()
 			defer b.release()
@@ -121,9 +122,18 @@ func (n *SessionCount) add(s SessionInfo) {
 	}
 }
 
+// A SessionSelection says which sessions [Engine.EndSessionsOf] ends.
+type SessionSelection struct {
+	// Account is the kind of the names. It selects only the sessions whose last login may have used such an account. NoAccount selects
+	// the sessions with those usernames, whatever has checked them.
+	Account Account
+	Names   []string
+	Before  time.Time // unless it is zero, later sessions are spared
+}
+
 // CountSessionsOf returns what [Engine.EndSessionsOf] would end. The error is that of ctx.
-func (e *Engine) CountSessionsOf(ctx context.Context, account Account, names []string) (n SessionCount, _ error) {
-	e.eachSessionOfAccounts(ctx, account, names, func(s *Session) {
+func (e *Engine) CountSessionsOf(ctx context.Context, x SessionSelection) (n SessionCount, _ error) {
+	e.eachSelectedSession(ctx, x, func(s *Session) {
 		if !s.isUncommitted() {
 			n.add(s.describe())
 		}
@@ -134,16 +144,16 @@ func (e *Engine) CountSessionsOf(ctx context.Context, account Account, names []s
 // errSessionMoving means that a session is arriving from another node, where it may have escaped too.
 var errSessionMoving = errors.New("a session is moving between nodes")
 
-// EndSessionsOf ends the sessions whose last login has used one of the accounts, and discards their wills. Delete the accounts first,
-// or their clients can start new sessions. After an error, some sessions may remain.
-func (e *Engine) EndSessionsOf(ctx context.Context, account Account, names []string) (n SessionCount, err error) {
-	e.eachSessionOfAccounts(ctx, account, names, func(s *Session) {
+// EndSessionsOf ends the selected sessions, and discards their wills. Delete the accounts first, if there are any: their clients are told
+// that they are not authorized. After an error, some sessions may remain.
+func (e *Engine) EndSessionsOf(ctx context.Context, x SessionSelection) (n SessionCount, err error) {
+	e.eachSelectedSession(ctx, x, func(s *Session) {
 		if s.isUncommitted() {
 			err = errSessionMoving
 			return
 		}
 		info := s.describe()
-		if e.endWithoutWill(s, account) {
+		if e.endWithoutWill(s, x.Account) {
 			n.add(info)
 		}
 	})
@@ -157,11 +167,15 @@ func (e *Engine) EndSessionsOf(ctx context.Context, account Account, names []str
 func (e *Engine) endWithoutWill(s *Session, account Account) bool {
 	b := e.borrowBatch()
 	defer b.release()
+	const why = "the client's user was deleted"
+	how := ending{reason: ReasonRevoked, code: packet.NotAuthorized, text: why, detail: why, noWill: true, endSession: true}
+	if account == NoAccount { // the client is meant to return
+		how = ending{reason: ReasonSessionEnded, code: packet.AdministrativeAction, noWill: true, endSession: true}
+	}
 	// The loop repeats while another goroutine is ending the connection.
 	for ; !e.halted.Load() && !s.isStub() && s.e.sessions.mayBelongTo(s, account); runtime.Gosched() {
 		if c := s.conn.Load(); c != nil {
-			const why = "the client's user was deleted"
-			c.end(b, ending{reason: ReasonRevoked, code: packet.NotAuthorized, text: why, detail: why, noWill: true, endSession: true})
+			c.end(b, how)
 		}
 		isKilled := e.sessions.killIf(b, s, func(r recordEdit) bool {
 			// A will that is due has a place in the line of its client ID, which only its own path may release. The WillCheck drops it.
@@ -180,24 +194,27 @@ func (e *Engine) endWithoutWill(s *Session, account Account) bool {
 	return false
 }
 
-// eachSessionOfAccounts calls visit for the sessions of this node that have one of the names and may belong to its account.
-func (e *Engine) eachSessionOfAccounts(ctx context.Context, account Account, names []string, visit func(*Session)) {
+// eachSelectedSession calls visit for the sessions of this node that x selects.
+func (e *Engine) eachSelectedSession(ctx context.Context, x SessionSelection, visit func(*Session)) {
 	check := func(s *Session) {
-		if s != nil && s.kind.has(isClient) && !s.isStub() && s.e.sessions.mayBelongTo(s, account) {
+		if s == nil || !x.Before.IsZero() && time.Unix(0, s.createdAt).After(x.Before) {
+			return
+		}
+		if s.kind.has(isClient) && !s.isStub() && s.e.sessions.mayBelongTo(s, x.Account) {
 			visit(s)
 		}
 	}
-	if account == ClientIDAccount {
-		for i := 0; i < len(names) && ctx.Err() == nil; i++ {
-			check(e.sessionOf(names[i]))
+	if x.Account == ClientIDAccount {
+		for i := 0; i < len(x.Names) && ctx.Err() == nil; i++ {
+			check(e.sessionOf(x.Names[i]))
 		}
 		return
 	}
-	if len(names) == 0 { // eachSessionOfUsers would visit all sessions
+	if len(x.Names) == 0 { // eachSessionOfUsers would visit all sessions
 		return
 	}
-	sorted := slices.Sorted(slices.Values(names))
-	e.eachSessionOfUsers(ctx, names, func(s *Session) {
+	sorted := slices.Sorted(slices.Values(x.Names))
+	e.eachSessionOfUsers(ctx, x.Names, func(s *Session) {
 		if _, isNamed := slices.BinarySearch(sorted, s.names().Username); isNamed {
 			check(s)
 		}
@@ -212,5 +229,5 @@ func (r *sessionTable) mayBelongTo(s *Session, account Account) bool {
 	verified, used, isKnown := s.knownLogin()
 	// A login by client ID also verifies a username that equals the ID.
 	mayHideClientID := account == ClientIDAccount && used == NoAccount && verified&NameUsername != 0 && s.username == s.clientID
-	return !isKnown || used == account || mayHideClientID
+	return account == NoAccount || !isKnown || used == account || mayHideClientID
 }

@@ -128,9 +128,9 @@ func (e *Engine) streamToReplay(filter string) (name string, code packet.ReasonC
 	return "", packet.ImplementationSpecificError, "no stream records all topics of this filter"
 }
 
-// admitReplay completes x, whose filter has passed the access rules and the hooks, as a replay subscription. If r then has a stream
-// but no result, the caller must call fetch and try again. It may set b.unknown, like Conn.allowed.
-func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code packet.ReasonCode, reason string) {
+// admitReplay completes x, whose filter has passed the access rules and the hooks, as a replay subscription. It may narrow its parts. If r
+// then has a stream but no result, the caller must call fetch and try again. It may set b.unknown, like Conn.allowed.
+func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription, parts *Parts) (code packet.ReasonCode, reason string) {
 	s, filter := c.session, x.Filter
 	if x.Filter = r.prefix + filter; x.Share != "" || len(x.Filter) > packet.MaxString {
 		return packet.TopicFilterInvalid, "a plugin has changed the subscription into one that cannot be replayed"
@@ -139,6 +139,10 @@ func (c *Conn) admitReplay(b *Batch, r *replayRequest, x *Subscription) (code pa
 		if b.unknown == nil {
 			reason = "the access rules deny replay"
 		}
+		return packet.NotAuthorized, reason
+	}
+	ofFilter, ofReplay := NewAccessRequest(ActionSubscribe, filter, x.QoS, false), AccessRequest{Name: replayName(x.Filter), Action: ActionReplay}
+	if *parts, reason = c.subject().limitReplay(ofFilter, ofReplay, *parts, &c.acl); reason != "" {
 		return packet.NotAuthorized, reason
 	}
 	name, code, reason := b.e.streamToReplay(filter)

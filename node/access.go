@@ -18,6 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/steady"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -49,6 +50,7 @@ func (n *Node) startAccess() {
 	n.acl.revisions.pending = make(chan struct{}, 1)
 	n.acl.view, n.acl.lists = n.meta.View, accesslist.NewFollower(n.engine, n.meta.View)
 	n.acl.now, n.acl.groups = n.membershipTime, accesslist.NewGroupFollower(n.engine, n.meta, n.membershipTime)
+	n.applyLevel()
 	n.acl.configure(n.Config())
 	latest, _ := n.meta.View().AccessRules()
 	n.acl.loadCluster(latest)
@@ -78,6 +80,9 @@ func (n *Node) startAccess() {
 		n.acl.revisions.pending <- struct{}{}
 	}
 }
+
+// applyLevel keeps the engine from storing what an older member could not read.
+func (n *Node) applyLevel() { n.engine.StoreGroupGrants(n.meta.HasLevel(featurelevel.GroupGrants)) }
 
 // membershipTime returns the time by which memberships expire: the node's own time, or the cluster's if that is later. It needs no other node.
 func (n *Node) membershipTime() time.Time {
@@ -175,17 +180,18 @@ func (n *Node) applyLists() {
 	n.reviseAccess()
 }
 
-// reviseUsers suspends the subscriptions that the changed lists deny. Like recheckSubscriptions, it waits until the node
-// serves.
+// reviseUsers suspends the subscriptions that the changed lists or groups deny. The plugins that could allow them must be running.
 func (n *Node) reviseUsers(ctx context.Context, among []string, changed func(username string) bool) {
-	select {
-	case <-n.serving:
-		if n.acl.inEffect().invalid != nil { // the engine may not know that yet, and must suspend nothing for a precaution
-			n.reviseAccess()
-		}
-		_ = n.engine.ReviseUsers(ctx, &n.acl, among, changed) // it fails only when the node stops
-	case <-ctx.Done():
+	if n.acl.inEffect().invalid != nil { // the engine may not know that yet, and must suspend nothing for a precaution
+		n.reviseAccess()
 	}
+	_ = n.engine.ReviseUsers(ctx, &n.acl, among, changed) // it fails only when the node stops
+}
+
+// followGroups applies the changes of groups, until ctx is done. It begins before the links open, because an offline session must not
+// queue what the other nodes then send, or miss it, by groups that are out of date.
+func (n *Node) followGroups(ctx context.Context) {
+	n.acl.groups.Run(ctx, func(among []string, changed func(string) bool) { n.reviseUsers(ctx, among, changed) })
 }
 
 // applyClusterRules switches to the latest version of the cluster's access rules.
@@ -249,9 +255,9 @@ func (n *Node) followAccess(ctx context.Context) {
 	}
 	n.background.Go(func() { follow(raftstore.AccessRules, n.applyClusterRules) })
 	n.background.Go(func() { follow(raftstore.AccessLists, n.applyLists) })
+	n.background.Go(func() { follow(raftstore.Members, n.applyLevel) })
 	revise := func(among []string, changed func(string) bool) { n.reviseUsers(ctx, among, changed) }
 	n.background.Go(func() { n.acl.lists.Run(ctx, revise) })
-	n.background.Go(func() { n.acl.groups.Run(ctx, revise) })
 	n.background.Go(func() { follow(raftstore.Bans, n.acl.revocations.applyBans) })
 	n.background.Go(func() { follow(raftstore.Revocations, n.acl.revocations.requestScan) })
 	n.background.Go(func() { n.acl.revocations.scanLoop(ctx) })

@@ -48,13 +48,14 @@ type accessRules struct {
 	cluster   atomic.Pointer[ruleSet] // nil if the ACL file applies
 	clusterMu sync.Mutex              // held from reading the metadata until its rules are in use; taken before mu
 
-	view     func() raftstore.View // has the lists, which are checked before the other rules
-	listsOff atomic.Bool           // mqtt.user_acl is off
-	noDollar atomic.Bool           // replaces the field of style
-	lists    *accesslist.Follower
-	groups   *accesslist.GroupFollower
-	now      accesslist.Clock
-	style    accesslist.Style // set before the ACL file is first loaded
+	view       func() raftstore.View // has the lists, which are checked before the other rules
+	listsOff   atomic.Bool           // mqtt.user_acl is off
+	noDollar   atomic.Bool           // replaces the field of style
+	lists      *accesslist.Follower
+	groups     *accesslist.GroupFollower
+	groupIndex accesslist.GroupIndex
+	now        accesslist.Clock
+	style      accesslist.Style // set before the ACL file is first loaded
 
 	revisions   revisions
 	revocations *revocations
@@ -79,7 +80,7 @@ func denyAll(name string) *acl.Rules {
 
 // chain returns the lists, followed by the rules in effect.
 func (a *accessRules) chain() accesslist.Chain {
-	c := accesslist.Chain{View: a.view(), Disabled: a.listsOff.Load(), Now: a.now, Next: a.inEffect().Rules, Style: a.style}
+	c := accesslist.Chain{View: a.view(), Disabled: a.listsOff.Load(), Now: a.now, Next: a.inEffect().Rules, Style: a.style, Index: &a.groupIndex}
 	c.Style.NoDollar = a.noDollar.Load()
 	return c
 }
@@ -179,6 +180,7 @@ var (
 	_ engine.RuleLister  = (*accessRules)(nil)
 	_ engine.OptionAware = (*accessRules)(nil)
 	_ engine.Cheap       = (*accessRules)(nil)
+	_ engine.GroupAware  = (*accessRules)(nil)
 )
 
 // OptionDependent implements engine.OptionAware.
@@ -202,6 +204,17 @@ func (a *accessRules) DecidesReplay() bool { return true }
 
 // Confines implements engine.AllowList.
 func (a *accessRules) Confines(c *engine.ClientInfo) bool { return a.chain().Confines(c) }
+
+// IsMember implements engine.GroupAware.
+func (a *accessRules) IsMember(username string) bool { return a.chain().IsMember(username) }
+
+// IsSuperuser implements engine.GroupAware.
+func (a *accessRules) IsSuperuser(username string) bool { return a.chain().IsSuperuser(username) }
+
+// SplitGroups implements engine.GroupAware.
+func (a *accessRules) SplitGroups() (groups, others engine.Authorizer) {
+	return a.chain().SplitGroups()
+}
 
 // RuleFor implements engine.RuleNamer.
 func (a *accessRules) RuleFor(c *engine.ClientInfo, r engine.AccessRequest) string {
@@ -299,7 +312,7 @@ func (e enforcer) ReviseUsers(ctx context.Context, usernames []string) error {
 }
 
 func (e enforcer) AwaitGroups(ctx context.Context) error {
-	if !isClosed(e.n.serving) { // the follower checks the sessions once the node serves
+	if !isClosed(e.n.configured) { // the follower checks the sessions once the plugins run
 		return nil
 	}
 	return e.n.acl.groups.Await(ctx)

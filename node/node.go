@@ -279,6 +279,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.mgmt.services.Tenants.Refresh(); err != nil { // before a gateway accepts clients
 		return err
 	}
+	n.engine.FollowGroups()
 	n.background.Go(func() { n.mgmt.services.Tenants.Run(background) })
 	n.checkEMQX5()
 	// A new member gets the settings of its cluster first, so that it starts the same plugins.
@@ -292,6 +293,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	close(n.configured)
 	n.reviseAccess()                 // the plugins may differ from those of the last run
 	n.engine.ReportLostConnections() // the plugins see these events before any client reconnects
+	n.background.Go(func() { n.followGroups(background) })
 	// The retainer plugin must be running first, because some of the first $SYS messages are retained.
 	n.background.Go(func() {
 		if err := n.engine.Run(background); err != nil && background.Err() == nil {

@@ -185,6 +185,23 @@ func TestUpgradeAsksBeforeItConfines(t *testing.T) {
 	}
 }
 
+func TestUpgradeWarnsOfTheReplaysOfGroups(t *testing.T) {
+	t.Parallel()
+	u := prepareUpgrade(t, "", "", "")
+	for _, hasGroup := range []bool{false, true} {
+		n, err := u.start()
+		testkit.Must(t, err)
+		if hasGroup {
+			testkit.Must(t, n.Store().ChangeGroups(t.Context(), raftstore.GroupChange{Name: "g", Rules: []raftstore.AccessRule{}}))
+		}
+		nodetest.Close(t, n)
+		testkit.WriteFile(t, filepath.Join(u.dir, "format"), []byte("5\n"))
+		if log, err := u.check(); err != nil || strings.Contains(log, "allow subscribe $replay/#") != hasGroup {
+			t.Errorf("with a group: %t; got %v and %s", hasGroup, err, log)
+		}
+	}
+}
+
 func TestCheckListsTheUpgradeSteps(t *testing.T) {
 	t.Parallel()
 	u := prepareUpgrade(t, `{allow, all, pubsub, ["a"]}.`, "", "plugins.loaded=auth_http auth.http.auth_req=https://127.0.0.1:1/login")

@@ -735,6 +735,16 @@ change_access_groups:
   response:
     pending_nodes: []
     warnings: ['joining confines user "ann" and 1 more: what no rule allows is denied from now on, also after the membership ends']
+change_access_groups.sale:
+  given: [new_node]
+  before: [change_access_groups]
+  request:
+    items:
+      - {name: customer-ann, remove_rules: [{permission: allow, action: subscribe, topic: hp/sn1/state}]}
+      - {name: customer-bob, rules: [], add_rules: [{permission: allow, action: subscribe, topic: hp/sn1/state}]}
+    cleanup: {device_users: [sn1], retained: [hp/sn1/state]}
+  varies: [changed_at]
+  response: {cleanup: {sessions: 0, messages: 0, retained: 0}, changed_at: '2026-12-26T08:00:00Z', pending_nodes: [], warnings: []}
 list_access_groups:
   given: [new_node]
   before: [change_access_groups]

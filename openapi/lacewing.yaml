@@ -2217,6 +2217,7 @@ paths:
         Either all changes are stored or none, so one request can move a device from one group to another. They apply when the
         request returns, also to existing subscriptions, except on the nodes in `pending_nodes`. A user that joins a group is
         confined, and stays so after its membership has ended. The status is 404 if a group or a rule to remove does not exist.
+        With `cleanup`, the request then deletes the sessions and retained messages from before a sale.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/GroupChanges'}}}
@@ -5083,13 +5084,14 @@ components:
 
     AccessDryRunRequest:
       type: object
-      description: Give one of `text`, `version`, `user`, `all_clients` and `groups`.
+      description: Give one of `text`, `version`, `user`, `all_clients` and `groups`. Only `groups` can have a `cleanup`.
       additionalProperties: false
       properties:
         text: {type: string, description: The rules to try.}
         user: {$ref: '#/components/schemas/UserAccess'}
         all_clients: {$ref: '#/components/schemas/CommonAccess'}
         groups: {type: array, items: {$ref: '#/components/schemas/GroupChange'}, description: The changes of groups to try., x-go-type-skip-optional-pointer: true}
+        cleanup: {$ref: '#/components/schemas/SaleCleanup'}
         version: {type: integer, minimum: 0, description: 'A stored version to try, or 0 for each node''s own ACL file.'}
         limit: {type: integer, minimum: 1, maximum: 10000, default: 100, description: Maximum number of items.}
       example: {text: "{deny, all}.\n"}
@@ -5123,6 +5125,8 @@ components:
         rules: {type: integer, description: Number of rules that were tried; 0 for the nodes' files.}
         warnings: {type: array, items: {type: string}}
         unchecked_nodes: {type: array, items: {type: string}, description: Nodes that did not respond. Their clients are missing from the result.}
+        cleanup: {$ref: '#/components/schemas/SaleCleanupResult'}
+        retained_left: {type: integer, description: 'Number of retained messages that would stay below the topics of the moved rules, counted up to 10,000. Absent if there are none.', x-go-type-skip-optional-pointer: true}
       example:
         sessions: 120
         clients: 1
@@ -5372,14 +5376,45 @@ components:
       additionalProperties: false
       properties:
         items: {type: array, minItems: 1, items: {$ref: '#/components/schemas/GroupChange'}}
+        cleanup: {$ref: '#/components/schemas/SaleCleanup'}
       example:
         items:
           - {name: customer-ann, rules: [{permission: allow, action: subscribe, topic: hp/sn1/state}], add_members: [{username: ann}]}
+
+    SaleCleanup:
+      type: object
+      description: >-
+        What to delete after the groups have changed. The sessions end first, and their wills are discarded. To repeat only the
+        deletion, send it again with `before`, and with an item that has only the name of the buyer's group.
+      additionalProperties: false
+      properties:
+        device_users: {type: array, maxItems: 10000, items: {type: string, minLength: 1}, description: The usernames whose sessions end., x-go-type-skip-optional-pointer: true}
+        retained:
+          type: array
+          maxItems: 10000
+          items: {type: string, minLength: 1}
+          description: >-
+            The filters whose retained messages are deleted. A tenant's topic begins with `$tenant/NAME/`. For a provisioner, a rule that
+            the request moves must cover each filter, or with `before`, a rule of a group that it names.
+          x-go-type-skip-optional-pointer: true
+        before: {type: string, format: date-time, description: 'The `changed_at` of the sale. Sessions and retained messages from after that time are spared.'}
+
+    SaleCleanupResult:
+      type: object
+      required: [sessions, messages, retained]
+      properties:
+        sessions: {type: integer, description: Number of persistent sessions.}
+        messages: {type: integer, description: Number of messages that were queued or in flight for those sessions.}
+        retained: {type: integer, description: Number of retained messages.}
+        unfinished_nodes: {type: array, items: {type: string}, description: 'The nodes that may still have such data, so that the deletion has to be repeated. Absent if it is complete.', x-go-type-skip-optional-pointer: true}
 
     GroupsApplied:
       type: object
       required: [pending_nodes, warnings]
       properties:
+        cleanup: {$ref: '#/components/schemas/SaleCleanupResult'}
+        retained_left: {type: integer, description: 'Number of retained messages that stay below the topics of the moved rules, counted up to 10,000. Absent if there are none.', x-go-type-skip-optional-pointer: true}
+        changed_at: {type: string, format: date-time, description: 'The `before` for a later deletion. Present only with `cleanup` or `retained_left`.'}
         pending_nodes: {$ref: '#/components/schemas/PendingNodes'}
         warnings: {type: array, items: {type: string}}
 
@@ -5419,7 +5454,7 @@ components:
       required: [items, total]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/TopicGrant'}}
-        total: {type: integer}
+        total: {type: integer, description: 'Number of grants on all pages, as counted for the first one.'}
         next: {type: string, description: The cursor of the next page. Absent on the last page., x-go-type-skip-optional-pointer: true}
 
     NewMessage:

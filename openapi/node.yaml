@@ -2356,6 +2356,7 @@ components:
         given: {type: string, description: Retained messages whose topics sort after this one have yet to be delivered for the subscription. Absent if none are pending.}
         assigned: {type: boolean, x-go-type-skip-optional-pointer: true, description: 'The subscription is from an API, so a login of the same user does not suspend it.'}
         parts: {type: array, items: {type: string}, x-go-type-skip-optional-pointer: true, description: 'The filters of the only topics that the access rules have granted. Absent if they have granted the whole filter.'}
+        group_grants: {type: array, items: {type: string}, x-go-type-skip-optional-pointer: true, description: The filters that access groups have allowed of the subscription.}
 
     PeerMoveRelease:
       type: object

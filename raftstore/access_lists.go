@@ -322,6 +322,12 @@ func (v View) EachAccessList(skip int, visit func(*AccessList) bool) {
 	tree.Walk(t, tree.Rank(t, "\x00")+skip, func(_ string, l *AccessList) bool { return visit(l) })
 }
 
+// CountAccessListsBefore returns the number of the users' lists whose usernames sort before the given one.
+func (v View) CountAccessListsBefore(username string) int {
+	t := v.s.lists.byName
+	return max(0, tree.Rank(t, username)-tree.Rank(t, "\x00"))
+}
+
 // ChangedAccessLists calls visit for each username whose list differs from the one in an earlier view. It takes time in
 // proportion to the number of edits, unless a snapshot has replaced the tables.
 func (v View) ChangedAccessLists(earlier View, visit func(username string)) {

@@ -28,8 +28,8 @@ const (
 	recMembership record = 81
 )
 
-// usernameKind is the kind of the credentials whose ID is a username.
-const usernameKind = "auth_username"
+// UsernameKind is the kind of the credentials whose ID is a username.
+const UsernameKind = "auth_username"
 
 // A Group is a named set of allow rules. A stored group is never modified.
 type Group struct {
@@ -145,6 +145,12 @@ func (s *Store) ChangeGroups(ctx context.Context, changes ...GroupChange) error 
 			return err
 		}
 	}
+	// Every node would pay for a refused command, and again at each start. The view may be behind, so a refusal is checked twice.
+	if _, err := s.ViewWithGroups(changes...); errors.Is(err, ErrLimit) && s.Sync(ctx) {
+		if _, err := s.ViewWithGroups(changes...); errors.Is(err, ErrLimit) {
+			return err
+		}
+	}
 	err := s.do(ctx, cmdChangeGroups, s.groupCommand(changes))
 	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrLimit) { // an outcome has no details
 		_, detailed := s.ViewWithGroups(changes...)
@@ -193,6 +199,12 @@ func (s *state) applyGroupChanges(c *changeGroups) *GroupError {
 		View{s: &before}.EachExpiringMembership(0, time.Unix(0, c.Time).Unix(), s.endMembership)
 		return nil
 	}
+	refuseUser := func(username string) *GroupError {
+		return refuseGroups(tooMany, "user %.100q would be a member of more than %d groups", username, c.MaxOfUser)
+	}
+	if username, exists := findUserBeyond(c.Changes, c.MaxOfUser); exists {
+		return refuseUser(username)
+	}
 	for _, change := range c.Changes {
 		if err := s.changeGroup(change, c.MaxRules); err != nil {
 			return err
@@ -202,7 +214,7 @@ func (s *state) applyGroupChanges(c *changeGroups) *GroupError {
 	for _, change := range c.Changes {
 		for _, m := range change.AddMembers {
 			if all, _ := tree.Get(s.groups.ofUser, m.Username); len(all) > c.MaxOfUser {
-				return refuseGroups(tooMany, "user %.100q would be a member of more than %d groups", m.Username, c.MaxOfUser)
+				return refuseUser(m.Username)
 			}
 		}
 	}
@@ -217,6 +229,24 @@ func (s *state) applyGroupChanges(c *changeGroups) *GroupError {
 		return refuseGroups(tooMany, "%v", LimitError{"access lists, of which each member needs one", c.Max})
 	}
 	return nil
+}
+
+// findUserBeyond returns a user to whom changes alone give more than limit groups. Each new membership copies the user's others, so
+// applying such changes would take quadratic time.
+func findUserBeyond(changes []GroupChange, limit int) (username string, exists bool) {
+	counts, isSeen := map[string]int{}, map[string]bool{}
+	for _, c := range slices.Backward(changes) {
+		if isSeen[c.Name] { // a later change of the group may undo this one
+			continue
+		}
+		isSeen[c.Name] = true
+		for _, m := range c.AddMembers {
+			if counts[m.Username]++; counts[m.Username] > limit {
+				return m.Username, true
+			}
+		}
+	}
+	return "", false
 }
 
 func (s *state) changeGroup(c GroupChange, maxRules int) *GroupError {

@@ -93,7 +93,7 @@ func TestLimitOfAUsersGroups(t *testing.T) {
 func TestTenantTakesItsGroupsAndMembersWithIt(t *testing.T) {
 	s, ctx := open(t, Options{}), t.Context()
 	testkit.Must(t, s.CreateTenant(ctx, "acme", 0, TenantQuotas{}))
-	c, err := NewCredential(usernameKind, "acme:ann", "sha256", "secret")
+	c, err := NewCredential(UsernameKind, "acme:ann", "sha256", "secret")
 	testkit.Must(t, err)
 	testkit.Must(t, s.PutCredential(ctx, c, IfAbsent))
 	members := joining("acme:ann", "acme:ldap", "other:bob")
@@ -130,4 +130,24 @@ func TestGroupsAreStored(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestChangeBeyondALimitIsNotProposed(t *testing.T) {
+	s, err := Open(Options{Dir: t.TempDir()})
+	testkit.Must(t, err)
+	defer func() { testkit.Must(t, s.Close()) }()
+	join := func(first, end int) (changes []GroupChange) {
+		for i := first; i < end; i++ {
+			changes = append(changes, GroupChange{Name: fmt.Sprint(i), Rules: []AccessRule{}, AddMembers: []Membership{{Username: "support"}}})
+		}
+		return changes
+	}
+	testkit.Must(t, s.ChangeGroups(t.Context(), join(0, MaxGroupsOfUser)...))
+	before := s.run.Load().raft.LastIndex()
+	for _, changes := range [][]GroupChange{join(0, 10*MaxGroupsOfUser), join(MaxGroupsOfUser, MaxGroupsOfUser+1)} {
+		if err := s.ChangeGroups(t.Context(), changes...); !errors.Is(err, ErrLimit) || s.run.Load().raft.LastIndex() != before {
+			t.Errorf("%d changes: got %v, and the log has grown from %d to %d", len(changes), err, before, s.run.Load().raft.LastIndex())
+		}
+	}
+	testkit.Must(t, s.ChangeGroups(t.Context(), append(join(MaxGroupsOfUser, MaxGroupsOfUser+1), GroupChange{Name: "0", Delete: true})...))
 }

@@ -11,6 +11,17 @@ import (
 // HasGroups reports whether any group exists.
 func (v View) HasGroups() bool { return tree.Len(v.s.groups.byName) > 0 }
 
+// A GroupsVersion is equal for two views only if they have the same groups and memberships.
+type GroupsVersion struct {
+	byName tree.Map[*Group]
+	ofUser tree.Map[[]Membership]
+}
+
+// GroupsVersion returns the version of the groups.
+func (v View) GroupsVersion() GroupsVersion {
+	return GroupsVersion{v.s.groups.byName, v.s.groups.ofUser}
+}
+
 // HasUserInManyGroups reports whether the groups of some user take longer to check than a cached decision.
 func (v View) HasUserInManyGroups() bool { return v.s.groups.crowded > 0 }
 
@@ -21,8 +32,12 @@ func (v View) Group(name string) *Group {
 }
 
 // EachGroup calls visit for the groups in the order of their names, until visit returns false.
-func (v View) EachGroup(visit func(*Group) bool) {
-	tree.Walk(v.s.groups.byName, 0, func(_ string, g *Group) bool { return visit(g) })
+func (v View) EachGroup(visit func(*Group) bool) { v.EachGroupFrom("", visit) }
+
+// EachGroupFrom is [View.EachGroup] without the groups whose names sort before first.
+func (v View) EachGroupFrom(first string, visit func(*Group) bool) {
+	t := v.s.groups.byName
+	tree.Walk(t, tree.Rank(t, first), func(_ string, g *Group) bool { return visit(g) })
 }
 
 // MembershipsOf returns the memberships of a user, sorted by group. The caller must not modify them.
@@ -32,10 +47,10 @@ func (v View) MembershipsOf(username string) []Membership {
 }
 
 // EachMembership calls visit for the memberships of a group, or of all groups if group is empty, until visit returns false. They are sorted
-// by group and username, and begin after the given one, which may be zero.
-func (v View) EachMembership(group string, after Membership, visit func(Membership) bool) {
+// by group and username, and those that sort before first, which may be zero, are skipped.
+func (v View) EachMembership(group string, first Membership, visit func(Membership) bool) {
 	t := v.s.groups.members
-	tree.Walk(t, tree.Rank(t, max(pairKey(group, ""), after.key()+"\x00")), func(_ string, m Membership) bool {
+	tree.Walk(t, tree.Rank(t, max(pairKey(group, ""), first.key())), func(_ string, m Membership) bool {
 		return (group == "" || m.Group == group) && visit(m)
 	})
 }

@@ -65,7 +65,7 @@ func (s *state) deleteCredential(kind, id string) (outcome, changes) {
 	if out == done {
 		ch |= changed(Revocations) | s.lists.noteSuperuser(old.Superuser, false)
 	}
-	if out == done && kind == usernameKind { // a new user with that name must inherit nothing
+	if out == done && kind == UsernameKind { // a new user with that name must inherit nothing
 		ch |= s.endMembershipsOf(id)
 	}
 	return out, ch

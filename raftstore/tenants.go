@@ -198,7 +198,7 @@ func (s *state) tenantRows(tenant string) (rows []tenantRow) {
 			return changed(Groups) | changed(AccessLists)
 		}})
 	})
-	for _, kind := range [...]string{usernameKind, "auth_clientid"} {
+	for _, kind := range [...]string{UsernameKind, "auth_clientid"} {
 		tree.WalkPrefix(s.creds, pairKey(kind, prefix), func(key string, _ credentialRow) {
 			_, id := splitKey(key)
 			rows = append(rows, tenantRow{"the device user", id, func() changes {

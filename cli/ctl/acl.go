@@ -313,6 +313,7 @@ func (s *session) printLosses(cmd *cobra.Command, v lacewing.AccessDryRun) error
 	if more := v.Subscriptions + v.Narrowed + v.Topics - len(v.Items); more > 0 && len(v.Items) > 0 { // a provisioner gets no rows
 		note(cmd, "%s not shown; use --limit", count(more, "row"))
 	}
+	noteCleanup(cmd, v)
 	return s.report(cmd, "dry run: %d of %s would lose access, to %s and %s for publishing; nothing was changed",
 		v.Clients, count(v.Sessions, "client"), count(v.Subscriptions+v.Narrowed, "subscription"), count(v.Topics, "topic"))
 }

@@ -329,3 +329,8 @@ func (s *session) aclUserExport(cmd *cobra.Command, args []string) error {
 	}
 	return s.report(cmd, "exported the rules of %s to %s", countEntries(len(lists), len(stored.groups)), args[0])
 }
+
+func (s *session) changeGroups(cmd *cobra.Command, changes []lacewing.GroupChange) (lacewing.UserAccessApplied, error) {
+	a, err := apiclient.Fetch[lacewing.GroupsApplied](s.Lacewing.ChangeAccessGroups(cmd.Context(), lacewing.GroupChanges{Items: changes}))
+	return lacewing.UserAccessApplied{PendingNodes: a.Value.PendingNodes, Warnings: a.Value.Warnings}, err
+}

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
-	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
@@ -32,7 +31,8 @@ func (s *session) groupCommand() *cobra.Command {
 			func(c *lacewing.GroupChange, rules lacewing.ListRules) { c.AddRules = rules }),
 		s.aclGroupRules("remove-rules <group> <rule>...", "Remove rules from a group", 2, "removed %s from group %s",
 			func(c *lacewing.GroupChange, rules lacewing.ListRules) { c.RemoveRules = rules }),
-		s.groupChange("move <from> <to> <filter>", "Move the rules within a topic filter to another group, in one step", s.planMove),
+		s.aclGroupMove(),
+		s.aclGroupCleanup(),
 		s.aclGroupJoin(),
 		withSettings(s.groupChange("leave <username> <group>...", "Remove a user from groups", func(_ *cobra.Command, args []string) (groupPlan, error) {
 			return planForEach(args[1:], lacewing.GroupChange{RemoveMembers: args[:1]}, "user %s is not a member of %s now", args[0], strings.Join(args[1:], ", ")), nil
@@ -46,6 +46,7 @@ func (s *session) groupCommand() *cobra.Command {
 // A groupPlan is a request that changes groups, and the text that reports its success.
 type groupPlan struct {
 	changes []lacewing.GroupChange
+	cleanup *lacewing.SaleCleanup
 	done    string
 }
 
@@ -67,16 +68,14 @@ func (s *session) groupChange(use, short string, plan func(*cobra.Command, []str
 		case err != nil:
 			return err
 		case flags.dryRun:
-			return s.aclDryRun(cmd, lacewing.AccessDryRunRequest{Groups: p.changes, Limit: &flags.limit})
+			return s.aclDryRun(cmd, lacewing.AccessDryRunRequest{Groups: p.changes, Cleanup: p.cleanup, Limit: &flags.limit})
 		}
-		applied, err := s.changeGroups(cmd, p.changes)
-		return s.reportLists(cmd, applied, err, p.done)
+		a, err := apiclient.Fetch[lacewing.GroupsApplied](s.Lacewing.ChangeAccessGroups(cmd.Context(), lacewing.GroupChanges{Items: p.changes, Cleanup: p.cleanup}))
+		if err != nil {
+			return err
+		}
+		return s.reportGroups(cmd, p, a.Value)
 	}))
-}
-
-func (s *session) changeGroups(cmd *cobra.Command, changes []lacewing.GroupChange) (lacewing.UserAccessApplied, error) {
-	a, err := apiclient.Fetch[lacewing.GroupsApplied](s.Lacewing.ChangeAccessGroups(cmd.Context(), lacewing.GroupChanges{Items: changes}))
-	return lacewing.UserAccessApplied{PendingNodes: a.Value.PendingNodes, Warnings: a.Value.Warnings}, err
 }
 
 // aclGroupRules returns a command with at least least arguments: a group, and the rules that set puts into its change.
@@ -113,32 +112,6 @@ func formatUntil(until *time.Time) string {
 		return "never"
 	}
 	return until.Local().Format(time.RFC3339)
-}
-
-// planMove plans acl group move. The node refuses the request if another one has removed any of the rules meanwhile.
-func (s *session) planMove(cmd *cobra.Command, args []string) (groupPlan, error) {
-	from, to, filter := args[0], args[1], args[2]
-	if !topic.ValidFilter(filter) {
-		return groupPlan{}, fmt.Errorf("%q is not a valid topic filter", filter)
-	}
-	g, err := s.fetchGroup(cmd, from)
-	if err != nil {
-		return groupPlan{}, err
-	}
-	var moved lacewing.ListRules
-	for _, r := range g.Rules {
-		switch granted := strings.TrimPrefix(r.Topic, "eq "); {
-		case topic.Covers(filter, granted):
-			moved = append(moved, r)
-		case topic.Overlap(filter, granted):
-			return groupPlan{}, fmt.Errorf("group %q would keep access to %s through its wider rule for %s; replace that rule first", from, filter, r.Topic)
-		}
-	}
-	if len(moved) == 0 {
-		return groupPlan{}, fmt.Errorf("group %q has no rule within %s", from, filter)
-	}
-	changes := []lacewing.GroupChange{{Name: from, RemoveRules: moved}, {Name: to, AddRules: moved}}
-	return groupPlan{changes, fmt.Sprintf("moved %s from group %s to group %s", count(len(moved), "rule"), from, to)}, nil
 }
 
 func (s *session) fetchGroup(cmd *cobra.Command, name string) (lacewing.AccessGroup, error) {

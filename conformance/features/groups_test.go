@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -284,4 +285,99 @@ func TestMemberStaysInItsTenant(t *testing.T) {
 			clients[name].Want("hp/"+name, 1, name)
 		}
 	}, "mqtt.acl_nomatch=deny")
+}
+
+func TestCleanupOfASale(t *testing.T) {
+	b := start(t, "plugins.loaded=dashboard,retainer,auth_username")
+	_, created, _ := strings.Cut(b.callAs("admin", "POST", "lacewing/v1/api_keys", `{"id": "shop", "roles": ["provisioner"]}`), ": ")
+	var key struct{ Secret string }
+	testkit.Must(t, json.Unmarshal([]byte(created), &key))
+	const rule = `{"permission": "allow", "action": "subscribe", "topic": "hp/1/+"}`
+	b.wantResponse("PATCH", groupsPath, `{"items": [{"name": "seller", "rules": [`+rule+`]}, {"name": "buyer", "rules": []}]}`, "status 200")
+	b.wantResponse("POST", "lacewing/v1/device_users", `{"name": "sn1", "password": "1"}`, "status 204")
+	will := &packet.Will{Topic: "hp/1/will", Payload: []byte("gone"), Retain: true}
+	device, err := b.dialAs(packet.Connect{Version: packet.V5, ClientID: "sn1", Username: "sn1", Password: []byte("1"), Will: will})
+	testkit.Must(t, err)
+	for _, name := range []string{"hp/1/state", "hp/1/log", "hp/2/state"} {
+		testkit.Must(t, device.Publish(name, 1, true, "x"))
+	}
+
+	const move = `[{"name": "seller", "remove_rules": [` + rule + `]}, {"name": "buyer", "add_rules": [` + rule + `]}]`
+	const sale, later = `{"items": ` + move + `, "cleanup": {"device_users": ["sn1"], "retained": `, `"before": "2099-01-01T00:00:00Z"}}`
+	for _, c := range [][4]string{
+		{"POST", "lacewing/v1/acl/dry_run", `{"groups": ` + move + `}`, `"retained_left":2`},
+		{"POST", "lacewing/v1/acl/dry_run", `{"groups": ` + move + `, "cleanup": {"retained": ["hp/1/+", "hp/1/log"]}}`, `"retained":2`},
+		{"PATCH", groupsPath, sale + `["hp/1/#"]}}`, "status 403"},
+		{"PATCH", groupsPath, sale + `["hp/#/1"]}}`, "status 400"},
+		{"PATCH", groupsPath, `{"items": [{"name": "seller"}], "cleanup": {"retained": ["hp/1/state"]}}`, "status 403"},
+		{"PATCH", groupsPath, sale + `["hp/1/state"]}}`, `"retained":1`},
+		{"PATCH", groupsPath, sale + `["hp/1/log"]}}`, "status 404"},
+		{"PATCH", groupsPath, `{"items": [{"name": "seller"}], "cleanup": {"retained": ["hp/1/+"], ` + later, "status 403"},
+		{"PATCH", groupsPath, `{"items": [{"name": "buyer"}], "cleanup": {"retained": ["hp/1/+"], ` + later, `"retained":1`},
+	} {
+		if got := b.callWith("shop", key.Secret, c[0], c[1], c[2]); !strings.Contains(got, c[3]) {
+			t.Errorf("%q: got %s", c, got)
+		}
+	}
+	<-device.Over()
+	if device.Reason() != packet.AdministrativeAction {
+		t.Errorf("the device was disconnected with %v", device.Reason())
+	}
+	for name, want := range map[string]string{"hp/1/will": "status 404", "hp/1/log": "status 404", "hp/2/state": "status 200"} {
+		b.wantResponse("GET", "lacewing/v1/retained?topic="+name, "", want)
+	}
+	b.wantResponse("GET", "lacewing/v1/audit?target=sn1", "", "move rules for hp/1/+ from seller; add rules to buyer; end the sessions of sn1")
+}
+
+func TestReplayOfAMemberNeedsARule(t *testing.T) {
+	t.Parallel()
+	b := nodetest.Start(t)
+	run(t, b, "history", "streams", "add", "history", "hp/#")
+	nodetest.Connect(t, b.Address(), "controller").Say("hp/1/state", 1, "of the seller")
+	run(t, b, "stored 1 rule", "acl", "group", "set", "buyer", "allow subscribe hp/1/state")
+	run(t, b, "is a member", "acl", "group", "join", "bob", "buyer")
+	bob := nodetest.Dial(t, b.Address(), packet.Connect{Version: packet.V5, ClientID: "app", Username: "bob", HasUsername: true})
+	if bob.Subscribe("$replay/all/hp/1/state", 1) == nil {
+		t.Fatal("a member may replay without a rule")
+	}
+	run(t, b, "needs the rule: allow subscribe $replay/+/hp/1/state", "events", "app")
+	run(t, b, "added 1 rule", "acl", "group", "add-rules", "buyer", "allow subscribe $replay/+/hp/1/state")
+	testkit.Must(t, bob.Subscribe("$replay/all/hp/1/state", 1))
+	bob.Want("hp/1/state", 1, "of the seller")
+	run(t, b, "removed 1 rule", "acl", "group", "remove-rules", "buyer", "allow subscribe $replay/+/hp/1/state")
+	run(t, b, "suspended", "subscriptions", "show", "app")
+}
+
+func TestPagesOfGrantsMakeUpTheWholeList(t *testing.T) {
+	b := start(t)
+	const rules = `[{"permission": "allow", "action": "all", "topic": "hp/+"}, {"permission": "allow", "action": "all", "topic": "hp/1"}]`
+	const members = `"rules": ` + rules + `, "add_members": [{"username": "ann"}, {"username": "bob"}]}`
+	b.wantResponse("PUT", "lacewing/v1/acl/users", `{"items": [{"username": "bob", "rules": `+rules+`}, {"username": "eve", "rules": `+rules+`}]}`, "status 200")
+	b.wantResponse("PUT", "lacewing/v1/acl/all_clients", `{"rules": `+rules+`}`, "status 200")
+	b.wantResponse("PUT", "lacewing/v1/acl", `{"text": "{allow, all, pubsub, [\"hp/#\"]}. {allow, all}."}`, "status 200")
+	b.wantResponse("PATCH", groupsPath, `{"items": [{"name": "g", `+members+`, {"name": "g1", `+members+`]}`, "status 200")
+	list := func(limit int) (all []string) {
+		for page := (struct {
+			Items []json.RawMessage
+			Total int
+			Next  string
+		}{}); len(all) == 0 || page.Next != ""; {
+			_, text, _ := strings.Cut(b.callAs("admin", "GET", fmt.Sprintf("lacewing/v1/acl/grants?topic=hp/1&limit=%d&cursor=%s", limit, page.Next), ""), ": ")
+			page.Next = ""
+			testkit.Must(t, json.Unmarshal([]byte(text), &page))
+			for _, item := range page.Items {
+				all = append(all, fmt.Sprint(string(item), page.Total))
+			}
+			if len(page.Items) == 0 || len(all) > page.Total {
+				t.Fatalf("limit %d: got %s after %d rows", limit, text, len(all))
+			}
+		}
+		return all
+	}
+	want := list(100)
+	for _, limit := range []int{1, 3} {
+		if got := list(limit); !slices.Equal(got, want) || len(got) < 40 {
+			t.Errorf("limit %d: got %q, want %q", limit, got, want)
+		}
+	}
 }

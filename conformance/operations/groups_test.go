@@ -2,6 +2,7 @@ package operations
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -89,5 +90,117 @@ func TestMembershipExpiresWithoutAQuorum(t *testing.T) {
 				t.Errorf("%s has the memberships %v and the list %+v", n.Name, view.MembershipsOf("installer"), view.AccessList("installer"))
 			}
 		}
+	})
+}
+
+// The installer's session is offline on one node while its membership ends.
+func TestOfflineMemberQueuesNothingBetweenItsVisits(t *testing.T) {
+	leave := func(n *clustertest.Node) { n.MustCtl("acl", "group", "leave", "installer", "seller") }
+	for name, end := range map[string]func(cl *clustertest.Cluster, leader, home *clustertest.Node, publish func()){
+		"its membership expires": func(_ *clustertest.Cluster, leader, _ *clustertest.Node, publish func()) {
+			leader.MustCtl("acl", "group", "join", "installer", "seller", "--until", "2s")
+			time.Sleep(3 * time.Second) // simulated
+			publish()
+		},
+		"its node is down": func(cl *clustertest.Cluster, leader, home *clustertest.Node, publish func()) {
+			cl.Kill(home)
+			leave(leader)
+			publish()
+			cl.Start(home)
+			cl.AwaitServing(cl.Nodes...)
+			publish()
+		},
+		"its node is lost": func(cl *clustertest.Cluster, leader, home *clustertest.Node, publish func()) {
+			cl.Kill(home)
+			publishing := make(chan struct{})
+			go func() { // while the request waits for the lost node
+				defer close(publishing)
+				time.Sleep(500 * time.Millisecond) // simulated
+				publish()
+			}()
+			leave(leader)
+			<-publishing
+			leader.AwaitHomeCount(2)
+			publish()
+		},
+		"its session has moved": func(_ *clustertest.Cluster, leader, home *clustertest.Node, publish func()) {
+			home.MustCtl("cluster", "drain")
+			home.AwaitDrained()
+			leave(leader)
+			publish()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simcluster.Bubble(t, func(t *testing.T) {
+				var copies []string
+				if name == "its node is down" {
+					copies = append(copies, clustertest.OneCopy)
+				}
+				cl, leader, home, _ := startThree(t, copies...)
+				leader.MustCtl("acl", "group", "set", "seller", "allow subscribe hp/sn1/state")
+				leader.MustCtl("acl", "group", "join", "installer", "seller")
+				app, controller := home.Connect("app", withUsername("installer"), clustertest.Persistent), leader.Connect("sn1")
+				testkit.Must(t, app.Subscribe("hp/sn1/state", 1))
+				app.Leave()
+				testkit.Must(t, controller.Publish("hp/sn1/state", 1, false, "first visit"))
+				time.Sleep(time.Second) // simulated
+
+				end(cl, leader, home, func() {
+					if err := controller.Publish("hp/sn1/state", 1, false, "between"); err != nil {
+						t.Error(err)
+					}
+					time.Sleep(time.Second) // simulated
+				})
+				leader.MustCtl("acl", "group", "join", "installer", "seller")
+				testkit.Must(t, controller.Publish("hp/sn1/state", 1, false, "second visit"))
+				app = leader.Connect("app", withUsername("installer"), clustertest.Persistent)
+				for _, want := range []string{"first visit", "second visit"} {
+					if m, err := app.Message(); err != nil || string(m.Payload) != want {
+						t.Fatalf("got %q and %v, want %q", m.Payload, err, want)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestCleanupOfASaleCanBeFinishedLater(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl, leader, follower, other := startOwners(t)
+		leader.MustCtl("acl", "all-clients", "set", "allow all hp/${username}/#")
+		device := other.Connect("controller", withUsername("sn1"), clustertest.Persistent)
+		testkit.Must(t, device.Subscribe("hp/sn1/cmd", 1))
+		for _, name := range []string{"hp/sn1/state", "hp/sn1/log"} {
+			testkit.Must(t, device.Publish(name, 1, true, "of the seller"))
+		}
+		device.Leave()
+		sender := follower.Connect("sender", withUsername("sn1"))
+		testkit.Must(t, sender.Publish("hp/sn1/cmd", 1, false, "heat"))
+		sender.Leave()
+		time.Sleep(time.Second) // simulated
+		sale := []string{"acl", "group", "move", "seller", "buyer", "hp/sn1/#", "--end-sessions", "sn1", "--delete-retained", "hp/sn1/#"}
+		leader.WantCtl("would delete 1 session with 1 queued message, and 2 retained messages", append(sale, "--dry-run")...)
+
+		testkit.Must(t, cl.Stop(other))
+		out, err := leader.Ctl(sale...)
+		_, command, _ := strings.Cut(fmt.Sprint(out, err), "to finish, run: lacewing ctl ")
+		if command, _, _ = strings.Cut(command, "\n"); command == "" {
+			t.Fatalf("a sale without the device's node: got %q and %v", out, err)
+		}
+		cl.Start(other)
+		cl.AwaitServing(cl.Nodes...)
+		newer := follower.Connect("newer", withUsername("sn1"), clustertest.Persistent)
+		testkit.Must(t, newer.Publish("hp/sn1/state", 1, true, "of the buyer"))
+		time.Sleep(time.Second) // simulated
+		leader.WantCtl("deleted 1 session with 1 queued message", strings.Fields(strings.ReplaceAll(command, "'", ""))...)
+
+		time.Sleep(time.Second) // simulated
+		for _, n := range cl.Nodes {
+			e := n.Running().Services().Cluster.Engine
+			if _, exists := e.Session("controller"); exists || e.RetainedOf("hp/sn1/log") != nil || e.RetainedOf("hp/sn1/state") == nil {
+				t.Errorf("%s has the session: %t, the log %v and the state %v", n.Name, exists, e.RetainedOf("hp/sn1/log"), e.RetainedOf("hp/sn1/state"))
+			}
+		}
+		testkit.Must(t, newer.Publish("hp/sn1/state", 1, false, "it is still connected"))
 	})
 }

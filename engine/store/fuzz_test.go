@@ -25,7 +25,7 @@ func everyRecord() [][]byte {
 		appendUint([]byte{byte(kindSessionEnd)}, 1),
 		appendSubscription(nil, 1, &engine.StoredSubscription{Filter: "a/#", Share: "g", QoS: 1, RetainHandling: 2, ID: 500}),
 		appendSubscription(nil, 1, &engine.StoredSubscription{Filter: "a/#", QoS: 1, Owed: true, Given: "a/b"}),
-		appendSubscription(nil, 1, &engine.StoredSubscription{Filter: "#", Owed: true, Given: "a/b", Parts: "a/#\x00b"}),
+		appendSubscription(nil, 1, &engine.StoredSubscription{Filter: "#", Owed: true, Given: "a/b", Parts: "a/#\x00b", GroupGrants: "b"}),
 		appendText(appendUint([]byte{byte(kindSubscriptionEnd)}, 1), "a/#"),
 		appendMessage(nil, 300, &m, true),
 		appendPublicationEnd(nil, 300, 1, 7, 8),

@@ -63,8 +63,10 @@ const (
 	subscriptionNoLocal   = 1 << 2
 	subscriptionPublished = 1 << 3
 	subscriptionHandling  = 4 // shift of retain handling, which has two bits
-	subscriptionAssigned  = 1 << 6
-	subscriptionWide      = 1 << 7 // its parts follow the share name
+	// subscriptionGroups is the one invalid retain handling. The real one and the group grants then follow the parts.
+	subscriptionGroups   = 3
+	subscriptionAssigned = 1 << 6
+	subscriptionWide     = 1 << 7 // its parts follow the share name
 
 	sessionHasUsername = 1 << 0
 	sessionCleanStart  = 1 << 1
@@ -189,12 +191,19 @@ func appendSubscription(b []byte, session uint64, x *engine.StoredSubscription) 
 	if x.Owed {
 		k = kindOwed
 	}
+	handling := x.RetainHandling
+	if x.GroupGrants != "" {
+		handling = subscriptionGroups
+	}
 	b = appendUint(append(b, byte(k)), session)
 	b = append(b, byte(x.QoS)|bit(x.NoLocal, subscriptionNoLocal)|bit(x.RetainAsPublished, subscriptionPublished)|
-		x.RetainHandling<<subscriptionHandling|bit(x.Assigned, subscriptionAssigned)|bit(x.Parts != "", subscriptionWide))
+		handling<<subscriptionHandling|bit(x.Assigned, subscriptionAssigned)|bit(x.Parts != "", subscriptionWide))
 	b = appendText(appendText(appendUint(b, uint64(x.ID)), x.Filter), x.Share)
 	if x.Parts != "" {
 		b = appendText(b, string(x.Parts))
+	}
+	if x.GroupGrants != "" {
+		b = appendText(append(b, x.RetainHandling), string(x.GroupGrants))
 	}
 	if x.Owed {
 		b = appendText(b, x.Given)
@@ -540,7 +549,6 @@ func (c *cursor) subscription() engine.StoredSubscription {
 		QoS: packet.QoS(flags & flagQoS), NoLocal: flags&subscriptionNoLocal != 0, RetainAsPublished: flags&subscriptionPublished != 0,
 		RetainHandling: flags &^ (subscriptionAssigned | subscriptionWide) >> subscriptionHandling,
 	}
-	c.must(x.QoS <= 2 && x.RetainHandling <= 2)
 	x.ID = c.uint32()
 	x.Filter, x.Share = string(c.text()), string(c.text())
 	stored := engine.StoredSubscription{Subscription: x, Assigned: flags&subscriptionAssigned != 0}
@@ -548,6 +556,12 @@ func (c *cursor) subscription() engine.StoredSubscription {
 		stored.Parts = engine.Parts(c.text())
 		c.must(stored.Parts != "" && stored.Parts.IsValid())
 	}
+	if x.RetainHandling == subscriptionGroups {
+		stored.RetainHandling = c.byte()
+		stored.GroupGrants = engine.Parts(c.text())
+		c.must(stored.GroupGrants != "" && stored.GroupGrants.IsValid())
+	}
+	c.must(stored.QoS <= 2 && stored.RetainHandling <= 2)
 	return stored
 }
 

@@ -10,8 +10,10 @@ import (
 func TestSubscriptionRecordsKeepTheirFormat(t *testing.T) {
 	all := engine.Subscription{Filter: "#", QoS: 1, RetainHandling: 2}
 	for sample, want := range map[string]engine.StoredSubscription{
-		"\x03\x07\x21\x00\x01#\x00":               {Subscription: all}, // as release 0.11.0 writes it
-		"\x03\x07\xa1\x00\x01#\x00\x07a/#\x00b/+": {Subscription: all, Parts: engine.NewParts([]string{"b/+", "a/#"})},
+		"\x03\x07\x21\x00\x01#\x00":                    {Subscription: all}, // as release 0.11.0 writes it
+		"\x03\x07\xa1\x00\x01#\x00\x07a/#\x00b/+":      {Subscription: all, Parts: engine.NewParts([]string{"b/+", "a/#"})},
+		"\x03\x07\x31\x00\x01#\x00\x02\x03a/#":         {Subscription: all, GroupGrants: "a/#"},
+		"\x03\x07\xb1\x00\x01#\x00\x03a\x00b\x02\x01b": {Subscription: all, Parts: engine.NewParts([]string{"b", "a"}), GroupGrants: "b"},
 	} {
 		var r record
 		if n, err := r.decode([]byte(sample)); err != nil || n != len(sample) || r.subscription != want {

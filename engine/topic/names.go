@@ -147,25 +147,38 @@ search:
 	}
 }
 
-// MatchAny is like Match for the names that match any of several filters. Each call searches for all of them.
+// MatchAny is like Match for the names that match any of several filters. If those are sorted, it searches only for the few that can
+// match between the cursor and the limit.
 func (n *Names[T, P]) MatchAny(filters []string, c Cursor, limit int, dst []*T) ([]*T, Cursor) {
 	start, next := len(dst), Cursor{done: true}
+	trim := func() {
+		// Only the names before the cursor that is furthest behind are complete.
+		found := slices.DeleteFunc(dst[start:], func(v *T) bool { return !next.done && P(v).Key() >= next.next })
+		slices.SortFunc(found, func(a, b *T) int { return strings.Compare(P(a).Key(), P(b).Key()) })
+		if found = slices.CompactFunc(found, func(a, b *T) bool { return P(a).Key() == P(b).Key() }); len(found) > limit {
+			found, next = found[:limit], Cursor{next: P(found[limit]).Key()}
+		}
+		dst = dst[:start+len(found)]
+	}
 	for _, filter := range filters {
-		if !HasWildcard(filter) && filter < c.next {
+		lowest, isOpen := filter, HasWildcard(filter)
+		if isOpen {
+			lowest = firstCandidate(filter)
+		}
+		isPassed := lowest < c.next && !(isOpen && strings.HasPrefix(c.next, lowest))
+		if isPassed || !next.done && lowest >= next.next {
 			continue
 		}
 		var end Cursor
 		if dst, end = n.Match(filter, c, limit, dst); !end.done && (next.done || end.next < next.next) {
 			next = end
 		}
+		if (len(dst)-start)/2 > limit {
+			trim()
+		}
 	}
-	// Only the names before the cursor that is furthest behind are complete.
-	found := slices.DeleteFunc(dst[start:], func(v *T) bool { return !next.done && P(v).Key() >= next.next })
-	slices.SortFunc(found, func(a, b *T) int { return strings.Compare(P(a).Key(), P(b).Key()) })
-	if found = slices.CompactFunc(found, func(a, b *T) bool { return P(a).Key() == P(b).Key() }); len(found) > limit {
-		found, next = found[:limit], Cursor{next: P(found[limit]).Key()}
-	}
-	return dst[:start+len(found)], next
+	trim()
+	return dst, next
 }
 
 // All is like Match for all names, including those that begin with $.

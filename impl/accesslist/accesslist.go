@@ -89,6 +89,9 @@ type Chain struct {
 	Trial    *raftstore.AccessList // if not nil, it takes the place of the stored list with its username
 	Next     *acl.Rules
 	Style    Style
+	Index    *GroupIndex // may be nil
+
+	skipsGroups bool // see SplitGroups
 }
 
 // Style says how a [Chain] differs on a node that runs with the configuration of EMQ or EMQX.
@@ -142,8 +145,9 @@ type origin struct {
 	group *raftstore.Group
 }
 
-// decide returns the first verdict that check gives for a list or a group of the client, and where that is from.
-func (c Chain) decide(client *engine.ClientInfo, check func(*acl.Rules) engine.Verdict) (engine.Verdict, origin) {
+// decide returns the first verdict that check gives for a list or a group of the client, and where that is from. check is about the
+// given topic or filter.
+func (c Chain) decide(client *engine.ClientInfo, name string, check func(*acl.Rules) engine.Verdict) (engine.Verdict, origin) {
 	if !c.hasRules() {
 		return engine.Ignore, origin{}
 	}
@@ -166,13 +170,8 @@ func (c Chain) decide(client *engine.ClientInfo, check func(*acl.Rules) engine.V
 				}
 			}
 		}
-		v, from := engine.Ignore, origin{}
-		c.eachGroupOf(client.Username, func(g *raftstore.Group) bool {
-			v, from.group = check(compiledGroup(g)), g
-			return v == engine.Ignore
-		})
-		if v != engine.Ignore {
-			return v, from
+		if v, g := c.askGroups(client.Username, name, check); v != engine.Ignore {
+			return v, origin{group: g}
 		}
 	}
 	common := c.list(raftstore.AllClients)
@@ -188,16 +187,16 @@ func (c Chain) check(client *engine.ClientInfo, q engine.AccessRequest) (engine.
 		qos, retain := q.Options.Unpack()
 		return r.AuthorizeWith(client, q.Action, q.Name, qos, retain)
 	}
-	return c.decideWithNext(client, verdictOf, func() engine.Verdict { return verdictOf(c.Next) })
+	return c.decideWithNext(client, q.Name, verdictOf, func() engine.Verdict { return verdictOf(c.Next) })
 }
 
 // decideWithNext is decide, followed by next. Next never allows what a list denies, although EMQX lets a file that comes first do that: a
 // file that ends with {allow, all} would end the restrictions of all users.
-func (c Chain) decideWithNext(client *engine.ClientInfo, check func(*acl.Rules) engine.Verdict, next func() engine.Verdict) (engine.Verdict, origin) {
+func (c Chain) decideWithNext(client *engine.ClientInfo, name string, check func(*acl.Rules) engine.Verdict, next func() engine.Verdict) (engine.Verdict, origin) {
 	if c.Style.NextCanDeny && next() == engine.Deny {
 		return engine.Deny, origin{}
 	}
-	if v, from := c.decide(client, check); v != engine.Ignore {
+	if v, from := c.decide(client, name, check); v != engine.Ignore {
 		return v, from
 	}
 	return next(), origin{}
@@ -243,10 +242,7 @@ func (c Chain) AppendRules(rules []engine.TopicRule, client *engine.ClientInfo) 
 					rules = listed(l.Username).AppendDenials(rules, client)
 				}
 			}
-			c.eachGroupOf(client.Username, func(g *raftstore.Group) bool {
-				rules = styled(compiledGroup(g)).AppendRules(rules, client)
-				return true
-			})
+			rules = groupRules{c}.AppendRules(rules, client)
 		}
 		rules = listed(raftstore.AllClients).AppendRules(rules, client)
 	}
@@ -258,11 +254,10 @@ func (c Chain) DecidesReplay() bool { return true }
 
 // Confines implements engine.AllowList. As with deny rules, another spelling of a username does not escape its list.
 func (c Chain) Confines(client *engine.ClientInfo) bool {
-	isMember := !c.Disabled && len(c.View.MembershipsOf(client.Username)) > 0 // even if the membership has expired
-	if isMember || c.Next.HasAllowRule() {
+	if c.IsMember(client.Username) || c.Next.HasAllowRule() {
 		return true
 	}
-	v, _ := c.decide(client, func(r *acl.Rules) engine.Verdict {
+	v, _ := c.decide(client, "", func(r *acl.Rules) engine.Verdict {
 		if r.HasAllowRule() {
 			return engine.Deny
 		}
@@ -310,7 +305,7 @@ func (c Chain) Needs(client *engine.ClientInfo, action engine.Action, topic stri
 		}
 		return r.Authorize(client, action, topic)
 	}
-	c.decideWithNext(client, check, func() engine.Verdict { return check(c.Next) })
+	c.decideWithNext(client, topic, check, func() engine.Verdict { return check(c.Next) })
 	return needed
 }
 
@@ -369,6 +364,7 @@ func (c Chain) AllowedFilters(client *engine.ClientInfo) (own, shared []string) 
 }
 
 var (
-	_ engine.RuleNamer = Chain{}
-	_ engine.AllowList = Chain{}
+	_ engine.RuleNamer  = Chain{}
+	_ engine.AllowList  = Chain{}
+	_ engine.GroupAware = Chain{}
 )

@@ -9,7 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/steady"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -50,8 +52,24 @@ func compiledGroup(g *raftstore.Group) *acl.Rules {
 
 // eachGroupOf calls visit for the groups of a user's memberships that have not expired, until visit returns false.
 func (c Chain) eachGroupOf(username string, visit func(*raftstore.Group) bool) {
+	c.eachGroupIn(c.View.MembershipsOf(username), visit)
+}
+
+// askGroups returns the first verdict that check gives for a group of a user, and that group. check must be about the given topic or filter.
+func (c Chain) askGroups(username, name string, check func(*acl.Rules) engine.Verdict) (v engine.Verdict, from *raftstore.Group) {
+	c.eachGroupIn(c.Index.narrow(c.View, username, name), func(g *raftstore.Group) bool {
+		v, from = check(compiledGroup(g)), g
+		return v == engine.Ignore
+	})
+	return v, from
+}
+
+func (c Chain) eachGroupIn(memberships []raftstore.Membership, visit func(*raftstore.Group) bool) {
+	if c.skipsGroups || c.Disabled {
+		return
+	}
 	var now int64
-	for _, m := range c.View.MembershipsOf(username) {
+	for _, m := range memberships {
 		if m.Until != 0 && now == 0 {
 			now = c.Now.Unix()
 		}
@@ -59,6 +77,63 @@ func (c Chain) eachGroupOf(username string, visit func(*raftstore.Group) bool) {
 			return
 		}
 	}
+}
+
+// IsMember implements engine.GroupAware. A membership that has expired counts until it is deleted.
+func (c Chain) IsMember(username string) bool {
+	return !c.Disabled && len(c.View.MembershipsOf(username)) > 0
+}
+
+// IsSuperuser implements engine.GroupAware.
+func (c Chain) IsSuperuser(username string) bool {
+	user, _ := c.View.Credential(raftstore.UsernameKind, username)
+	return user.Superuser
+}
+
+// SplitGroups implements engine.GroupAware.
+func (c Chain) SplitGroups() (groups, others engine.Authorizer) {
+	without := c
+	without.skipsGroups = true
+	return groupRules{c}, without
+}
+
+// groupRules has only the groups of a chain.
+type groupRules struct{ chain Chain }
+
+// Authorize implements engine.Authorizer.
+func (g groupRules) Authorize(client *engine.ClientInfo, action engine.Action, name string) engine.Verdict {
+	v, _ := g.chain.askGroups(client.Username, name, func(r *acl.Rules) engine.Verdict {
+		return g.chain.Style.forTopic(r, name).Authorize(client, action, name)
+	})
+	return v
+}
+
+// AppendRules implements engine.RuleLister. Each group is one rule, so that a member of large groups has a short list.
+func (g groupRules) AppendRules(rules []engine.TopicRule, client *engine.ClientInfo) []engine.TopicRule {
+	g.chain.eachGroupOf(client.Username, func(group *raftstore.Group) bool {
+		rules = append(rules, groupRule{g.chain.Style.forTopic(compiledGroup(group), "$")}) // the style changes nothing for other topics
+		return true
+	})
+	return rules
+}
+
+// A groupRule allows what any rule of a group allows. Those have no condition on the QoS.
+type groupRule struct{ rules *acl.Rules }
+
+// Decide implements engine.TopicRule.
+func (g groupRule) Decide(c *engine.ClientInfo, name string, _ packet.QoS) engine.Verdict {
+	return g.rules.Authorize(c, engine.ActionSubscribe, name)
+}
+
+// MayDeny implements engine.TopicRule.
+func (groupRule) MayDeny(*engine.ClientInfo, string, packet.QoS) bool { return false }
+
+// Filters implements engine.FilterLister.
+func (g groupRule) Filters(c *engine.ClientInfo) (filters []string) {
+	for _, rule := range g.rules.AppendRules(nil, c) {
+		filters = append(filters, rule.(engine.FilterLister).Filters(c)...)
+	}
+	return filters
 }
 
 // A GroupFollower applies changed groups and expired memberships to the clients of one node. Unlike a list, a group changes in one step, so

@@ -34,6 +34,10 @@ func (m *groupModel) verdict(user string, action engine.Action, topic string, re
 	if m.denied[user] == topic {
 		return engine.Deny
 	}
+	return m.verdictOfGroups(user, action, topic, retain)
+}
+
+func (m *groupModel) verdictOfGroups(user string, action engine.Action, topic string, retain bool) engine.Verdict {
 	for key, until := range m.until {
 		isValid := until == 0 || m.now.Year() > 1970 && m.now.Unix() < until
 		for _, r := range m.rules[key[0]] {
@@ -74,6 +78,9 @@ func (m *groupModel) step(t *testing.T, random *rand.Rand, s *raftstore.Store) (
 	rule := raftstore.AccessRule{Permission: "allow", Action: pick([]string{"publish", "subscribe", "all"}), Topic: pick(modelTopics)}
 	rule.NoRetain = rule.Action != "subscribe" && random.IntN(2) == 0
 	one, exists := []raftstore.AccessRule{rule}, m.rules[group] != nil
+	if random.IntN(4) == 0 {
+		one = append(one, raftstore.AccessRule{Permission: "allow", Action: "subscribe", Topic: "$replay/+/" + pick(modelTopics)})
+	}
 	// change reports whether the store has accepted the changes.
 	change := func(isValid bool, changes ...raftstore.GroupChange) bool {
 		if err := s.ChangeGroups(ctx, changes...); isValid != (err == nil) {
@@ -86,6 +93,7 @@ func (m *groupModel) step(t *testing.T, random *rand.Rand, s *raftstore.Store) (
 		change(true, raftstore.GroupChange{Name: group, Rules: one})
 		m.rules[group] = one
 	case 2: // a sale
+		one = one[:1]
 		if len(m.rules[group]) > 0 && random.IntN(4) > 0 {
 			one[0] = m.rules[group][0]
 		}
@@ -157,7 +165,10 @@ func (m *groupModel) compare(t *testing.T, chain Chain) {
 				listed = cmp.Or(listed, rule.Decide(client, topic, engine.AnyQoS))
 			}
 			isReported := false
-			chain.EachGrant(engine.ActionSubscribe, topic, func(g Grant) { isReported = isReported || g.Username == user })
+			chain.EachGrant(engine.ActionSubscribe, topic, Grant{}, func(g Grant) bool {
+				isReported = g.Username == user
+				return !isReported
+			})
 			check("a subscription", chain.Authorize(client, engine.ActionSubscribe, topic), want)
 			check("a delivery", listed, want)
 			check("the report", isReported, want == engine.Allow)
@@ -170,9 +181,12 @@ func (m *groupModel) compare(t *testing.T, chain Chain) {
 
 var modelStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
+func newGroupModel() *groupModel {
+	return &groupModel{now: modelStart, rules: map[string][]raftstore.AccessRule{}, until: map[[2]string]int64{}, denied: map[string]string{}, hasBeen: map[string]bool{}}
+}
+
 func TestGroupsAgainstAModel(t *testing.T) {
-	random, s := rand.New(rand.NewPCG(uint64(testkit.RandomSeed(t)), 0)), openStore(t)
-	m := &groupModel{now: modelStart, rules: map[string][]raftstore.AccessRule{}, until: map[[2]string]int64{}, denied: map[string]string{}, hasBeen: map[string]bool{}}
+	random, s, m := rand.New(rand.NewPCG(uint64(testkit.RandomSeed(t)), 0)), openStore(t), newGroupModel()
 	now := func() time.Time { return m.now }
 	follower := NewGroupFollower(new(cleanings), s, now)
 	for i := range 600 {

@@ -77,7 +77,10 @@ func TestReports(t *testing.T) {
 		"$tenant/acme/dev/joe":  "group:owners group:ownersacme:joe rules:",
 	} {
 		var got []string
-		isClosed := chain.EachGrant(engine.ActionPublish, filter, func(g Grant) { got = append(got, string(g.Source)+":"+g.Group+g.Username) })
+		isClosed := chain.EachGrant(engine.ActionPublish, filter, Grant{}, func(g Grant) bool {
+			got = append(got, string(g.Source)+":"+g.Group+g.Username)
+			return true
+		})
 		if strings.Join(got, " ") != want || !isClosed {
 			t.Errorf("%s: got %q and closed=%t, want %q", filter, got, isClosed, want)
 		}
@@ -110,8 +113,33 @@ func TestReports(t *testing.T) {
 }
 
 // BenchmarkGroups measures an uncached check that the last of a user's groups allows.
+func TestIndexChangesNoDecision(t *testing.T) {
+	s, index := openStore(t), new(GroupIndex)
+	topics := []string{"a/b", "a/b/#", "a/+/c", "a/bc", "/a/#", "//#", "eq b/#", "c/%u", "c/x${username}/d", "$replay/+/a/b", "d/${clientid}", "+/e", "f/"}
+	var changes []raftstore.GroupChange
+	for i := range 2 * manyGroups {
+		changes = append(changes, newGroup(fmt.Sprint(i), "ann", "allow all "+topics[i%len(topics)]))
+	}
+	client := &engine.ClientInfo{ClientID: "app", Username: "ann", HasUsername: true}
+	for _, next := range [][]raftstore.GroupChange{changes, {newGroup("0", "", "allow all g")}, {{Name: "1", RemoveMembers: []string{"ann"}}}} {
+		testkit.Must(t, s.ChangeGroups(t.Context(), next...))
+		plain, indexed := Chain{View: s.View()}, Chain{View: s.View(), Index: index}
+		for range 2 {
+			for name := range strings.FieldsSeq("a a/b a/b/c a/x/c a/bc a/b/+ /a /a/b / //x b/# b/c c/ann c/xann/d $replay/+/a/b d/app x/e f f/ g # +") {
+				q := engine.AccessRequest{Name: name, Action: engine.ActionSubscribe}
+				if got, want := indexed.GroupFor(client, q), plain.GroupFor(client, q); got != want {
+					t.Errorf("%s: got group %q, want %q", name, got, want)
+				}
+			}
+		}
+		if some := index.narrow(s.View(), "ann", "a/bc"); len(some) > manyGroups {
+			t.Errorf("the index has left %d groups", len(some))
+		}
+	}
+}
+
 func BenchmarkGroups(b *testing.B) {
-	for _, groups := range []int{1, 4, 500} {
+	for _, groups := range []int{1, 4, manyGroups, manyGroups + 1, 500} {
 		s := openStore(b)
 		var changes []raftstore.GroupChange
 		for i := range groups {
@@ -120,7 +148,7 @@ func BenchmarkGroups(b *testing.B) {
 		testkit.Must(b, s.ChangeGroups(b.Context(), changes...))
 		b.Run(fmt.Sprint(groups), func(b *testing.B) {
 			b.ReportAllocs()
-			chain, client, name := Chain{View: s.View()}, &engine.ClientInfo{Username: "installer", HasUsername: true}, fmt.Sprint("hp/", groups-1, "/cmd")
+			chain, client, name := Chain{View: s.View(), Index: new(GroupIndex)}, &engine.ClientInfo{Username: "installer", HasUsername: true}, fmt.Sprint("hp/", groups-1, "/cmd")
 			for b.Loop() {
 				chain.Authorize(client, engine.ActionPublish, name)
 			}

@@ -43,7 +43,9 @@ type Grant struct {
 // EachGrant calls visit for the allow rules that may give a client an action on some topic of a valid filter: once for each user whose list
 // or group has the rule, and once for the group itself. A tenant's topic has the tenant's prefix. isClosed means that a deny rule takes the
 // rest of the filter from all clients.
-func (c Chain) EachGrant(action engine.Action, filter string, visit func(Grant)) (isClosed bool) {
+//
+// It skips the users' lists and the groups' rows that precede those of from, which may be zero, and ends when visit returns false.
+func (c Chain) EachGrant(action engine.Action, filter string, from Grant, visit func(Grant) bool) (isClosed bool) {
 	tenant, _ := topic.TenantOf(filter)
 	if own, hasPrefix := strings.CutPrefix(filter, topic.TenantPrefix+tenant+"/"); hasPrefix && own != "" && c.isTenant(tenant) {
 		filter = own
@@ -58,41 +60,51 @@ func (c Chain) EachGrant(action engine.Action, filter string, visit func(Grant))
 	if c.Style.NextCanDeny && isClosed && len(ofNext) == 0 {
 		return true
 	}
+	goesOn := true
 	// report visits the rules that grant the filter to client, and reports whether they deny the rest.
 	report := func(g Grant, stored []raftstore.AccessRule, rules *acl.Rules, client *engine.ClientInfo) bool {
 		indexes, isClosed := grants(rules, client)
 		for _, i := range indexes {
 			g.Rule = stored[i].String()
-			visit(g)
+			goesOn = goesOn && visit(g)
 		}
 		return isClosed
 	}
+	reportList := func(l *raftstore.AccessList) bool {
+		if !mayAllow(l.Rules, filter) {
+			return true
+		}
+		if client := c.userClient(l.Username); client.Tenant == tenant {
+			rules, _ := Compile(l.Rules) // not cached, because the list may never be used on this node
+			report(Grant{Source: UserList, Username: l.Username}, l.Rules, rules, client)
+		}
+		return goesOn
+	}
+	now := c.Now.Unix()
+	reportGroup := func(g *raftstore.Group) bool {
+		if !mayAllow(g.Rules, filter) {
+			return true
+		}
+		if g.Name != from.Group || from.Username == "" {
+			report(Grant{Source: Group, Group: g.Name}, g.Rules, compiledGroup(g), anyone)
+		}
+		c.View.EachMembership(g.Name, from.Membership, func(m raftstore.Membership) bool {
+			client := c.userClient(m.Username)
+			if _, isDenied := grants(c.ownRules(m.Username), client); !isDenied && client.Tenant == tenant && !m.HasExpired(now) {
+				report(Grant{Source: Group, Membership: m}, g.Rules, compiledGroup(g), client)
+			}
+			return goesOn
+		})
+		return goesOn
+	}
 	if c.hasRules() {
-		c.View.EachAccessList(0, func(l *raftstore.AccessList) bool {
-			if !mayAllow(l.Rules, filter) {
-				return true
-			}
-			if client := c.userClient(l.Username); client.Tenant == tenant {
-				rules, _ := Compile(l.Rules) // not cached, because the list may never be used on this node
-				report(Grant{Source: UserList, Membership: raftstore.Membership{Username: l.Username}}, l.Rules, rules, client)
-			}
-			return true
-		})
-		now := c.Now.Unix()
-		c.View.EachGroup(func(g *raftstore.Group) bool {
-			if !mayAllow(g.Rules, filter) {
-				return true
-			}
-			report(Grant{Source: Group, Membership: raftstore.Membership{Group: g.Name}}, g.Rules, compiledGroup(g), anyone)
-			c.View.EachMembership(g.Name, raftstore.Membership{}, func(m raftstore.Membership) bool {
-				client := c.userClient(m.Username)
-				if _, isDenied := grants(c.ownRules(m.Username), client); !isDenied && client.Tenant == tenant && !m.HasExpired(now) {
-					report(Grant{Source: Group, Membership: m}, g.Rules, compiledGroup(g), client)
-				}
-				return true
-			})
-			return true
-		})
+		if from.Source == "" || from.Source == UserList {
+			c.View.EachAccessList(c.View.CountAccessListsBefore(from.Username), reportList)
+			from = Grant{Source: Group}
+		}
+		if from.Source == Group && goesOn {
+			c.View.EachGroupFrom(from.Group, reportGroup)
+		}
 		if l := c.list(raftstore.AllClients); l != nil && report(Grant{Source: CommonList}, l.Rules, compiled(l), anyone) {
 			return true
 		}
@@ -100,7 +112,7 @@ func (c Chain) EachGrant(action engine.Action, filter string, visit func(Grant))
 	if len(ofNext) > 0 {
 		sources := c.Next.Sources()
 		for _, i := range ofNext {
-			visit(Grant{Source: NextRules, Rule: fmt.Sprintf("line %d: %.500s", sources[i].Line, sources[i].Text)})
+			goesOn = goesOn && visit(Grant{Source: NextRules, Rule: fmt.Sprintf("line %d: %.500s", sources[i].Line, sources[i].Text)})
 		}
 	}
 	return isClosed

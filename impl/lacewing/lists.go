@@ -54,7 +54,7 @@ func (h *handlers) ListAccessGroups(_ context.Context, r api.ListAccessGroupsReq
 
 // ChangeAccessGroups implements change_access_groups.
 func (h *handlers) ChangeAccessGroups(ctx context.Context, r api.ChangeAccessGroupsRequestObject) (api.ChangeAccessGroupsResponseObject, error) {
-	applied, err := h.admin.Groups.Change(ctx, r.Body.Items)
+	applied, err := h.admin.Groups.Change(ctx, *r.Body)
 	return api.ChangeAccessGroups200JSONResponse(applied), err
 }
 

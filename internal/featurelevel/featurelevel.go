@@ -27,4 +27,6 @@ const (
 	// BridgeSessions adds the records of a bridge's remote sessions, several addresses, shared_session, session_expiry and the
 	// action detect_version.
 	BridgeSessions = 20
+	// GroupGrants is for the record of a subscription, which says what access groups have allowed of it.
+	GroupGrants = 20
 )

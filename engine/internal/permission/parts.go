@@ -4,6 +4,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -34,7 +35,12 @@ func (p Parts) All() iter.Seq[string] {
 }
 
 // List returns the filters, or nil.
-func (p Parts) List() []string { return slices.Collect(p.All()) }
+func (p Parts) List() []string {
+	if p == "" {
+		return nil
+	}
+	return strings.Split(string(p), partSeparator)
+}
 
 // IsValid reports whether each part is a valid filter.
 func (p Parts) IsValid() bool {
@@ -42,13 +48,58 @@ func (p Parts) IsValid() bool {
 }
 
 // Excludes reports whether p belongs to a wide filter, and no part matches a topic.
-func (p Parts) Excludes(name string) bool {
-	for filter := range p.All() {
-		if topic.Match(filter, name) {
-			return false
+func (p Parts) Excludes(name string) bool { return p != "" && !p.search(name, 0, name, topic.Match) }
+
+// Covers reports whether one part matches all topics of a filter.
+func (p Parts) Covers(filter string) bool { return p.search(filter, 0, filter, topic.Covers) }
+
+// Includes is like Covers, but a wildcard matches no topic that a subscription with it would not get.
+func (p Parts) Includes(filter string) bool {
+	return p.search(filter, 0, filter, func(part, filter string) bool { return topic.Includes(part, filter) && !topic.Hidden(part, filter) })
+}
+
+// fewPartBytes is the size up to which comparing all parts is faster than a binary search (BenchmarkExcludes).
+const fewPartBytes = 1024
+
+// search reports whether a part matches name. It follows name level by level through the sorted parts, so its cost hardly depends on
+// their number. All parts of p share their first at bytes, which match the levels of name before rest.
+func (p Parts) search(name string, at int, rest string, matches func(filter, name string) bool) bool {
+	if len(p) <= fewPartBytes {
+		for filter := range p.All() {
+			if matches(filter, name) {
+				return true
+			}
+		}
+		return false
+	}
+	level, rest, _ := strings.Cut(rest, "/")
+	for i, piece := range [...]string{level, "+", "#"} {
+		if i > 0 && piece == level {
+			continue
+		}
+		some, end := p.narrow(at, piece), at+len(piece)
+		// A part that ends with this level sorts before those that continue.
+		if some != "" && (matches(some.partAt(0), name) || some.narrow(end, "/").search(name, end+1, rest, matches)) {
+			return true
 		}
 	}
-	return p != ""
+	return false
+}
+
+// narrow returns the parts that continue with piece after their first at bytes, which all parts of p share.
+func (p Parts) narrow(at int, piece string) Parts {
+	p = p[sort.Search(len(p), func(i int) bool { return p.partAt(i)[at:] >= piece }):]
+	if p == "" || !strings.HasPrefix(p.partAt(0)[at:], piece) {
+		return ""
+	}
+	end := sort.Search(len(p), func(i int) bool { return !strings.HasPrefix(p.partAt(i)[at:], piece) })
+	return Parts(strings.TrimSuffix(string(p[:end]), partSeparator))
+}
+
+// partAt returns the part that has the byte with index i, or that ends there.
+func (p Parts) partAt(i int) string {
+	part, _, _ := strings.Cut(string(p[strings.LastIndexByte(string(p[:i]), partSeparator[0])+1:]), partSeparator)
+	return part
 }
 
 // Union returns the parts that p or other grants.
@@ -152,6 +203,12 @@ func filtersOf(rule TopicRule, c *ClientInfo) []string {
 	return nil
 }
 
+// mayOverlap returns false only if a rule matches no topic of a filter.
+func mayOverlap(rule TopicRule, c *ClientInfo, filter string) bool {
+	lister, ok := rule.(FilterLister)
+	return !ok || slices.ContainsFunc(lister.Filters(c), func(other string) bool { return topic.Overlap(filter, other) })
+}
+
 // grantParts is Grant for a wide filter. An allow rule covers each part, so only the deny rules above the last such rule matter.
 func (l *Listing) grantParts(u Subscription) (g Grant, missing []Question) {
 	_, filter, _ := l.scope.ForRules(l.client, u.Filter)
@@ -165,7 +222,7 @@ func (l *Listing) grantParts(u Subscription) (g Grant, missing []Question) {
 		for i, rule := range l.rules {
 			if rule.MayDeny(l.client, filter, u.QoS) {
 				denials = i + 1
-			} else {
+			} else if denials > granted.before && mayOverlap(rule, l.client, filter) {
 				granted.before = denials
 			}
 		}

@@ -22,6 +22,7 @@ func New(c *admin.Cluster, e Enforcer) *Service {
 	s := &Service{cluster: c, enforcer: e}
 	askConnected.Answer(c.Queries, s.connected)
 	askRejects.Answer(c.Queries, s.rejects)
+	askCleanUp.Answer(c.Queries, s.cleanUp)
 	s.answerRules(c.Queries)
 	s.answerSessions(c.Queries)
 	s.answerLists(c.Queries)

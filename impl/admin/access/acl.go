@@ -272,6 +272,8 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 	case isProvisioner && r.Groups == nil && r.User == nil:
 		return out, admin.Fail(admin.Forbidden, "the role provisioner can try only the rules of a user, or a change of groups")
 	case r.Groups != nil:
+	case r.Cleanup != nil:
+		return out, admin.Fail(admin.BadParam, "only a change of groups can have a cleanup")
 	case r.User != nil:
 		list = r.User
 	case r.AllClients != nil:
@@ -288,11 +290,11 @@ func (s *Service) DryRunAccessRules(ctx context.Context, r api.AccessDryRunReque
 	out.Items, out.Warnings = []api.AccessLoss{}, []string{}
 	ask := askDryRun.With(q)
 	if r.Groups != nil {
-		changes, warnings, err := NewGroups(s).prepareDryRun(r.Groups, q.Limit)
+		changes, err := NewGroups(s).prepareDryRun(ctx, r, q.Limit, &out)
 		if err != nil {
 			return out, err
 		}
-		ask, out.Warnings = askDryRunGroups.With(changes), warnings
+		ask = askDryRunGroups.With(changes)
 	} else if list != nil {
 		if err := checkList(*list); err != nil {
 			return out, err

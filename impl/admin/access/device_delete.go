@@ -34,7 +34,7 @@ func (k CredentialKind) account() engine.Account {
 
 func (s *Service) answerSessions(q admin.Queries) {
 	askCountSessions.Answer(q, func(ctx context.Context, r retirement) (engine.SessionCount, error) {
-		return s.cluster.Engine.CountSessionsOf(ctx, r.Kind.account(), r.Names)
+		return s.cluster.Engine.CountSessionsOf(ctx, engine.SessionSelection{Account: r.Kind.account(), Names: r.Names})
 	})
 	askEndSessions.Answer(q, s.endSessions)
 }
@@ -50,7 +50,7 @@ func (s *Service) endSessions(ctx context.Context, r retirement) (ended engine.S
 		_, exists := users.find(name)
 		return exists
 	})
-	if ended, err = s.cluster.Engine.EndSessionsOf(ctx, r.Kind.account(), names); err != nil {
+	if ended, err = s.cluster.Engine.EndSessionsOf(ctx, engine.SessionSelection{Account: r.Kind.account(), Names: names}); err != nil {
 		return ended, admin.NodeDownError(s.cluster.NodeName(), err)
 	}
 	if ended.Sessions == 0 {

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -91,7 +92,7 @@ func (s Groups) Memberships(group, username, cursor string, limit int) (api.Grou
 	now := chain.Now.Unix()
 	add := func(m raftstore.Membership) bool {
 		switch {
-		case m.HasExpired(now):
+		case m.HasExpired(now), m.Group == after.Group && m.Username == after.Username:
 		case len(out.Items) < limit:
 			out.Items = append(out.Items, api.GroupMembership{Group: m.Group, Username: m.Username, Until: conv.OptionalTime(m.Until)})
 		default:
@@ -116,12 +117,16 @@ func (s Groups) Memberships(group, username, cursor string, limit int) (api.Grou
 	return out, nil
 }
 
-// Change applies all of the changes or none, and waits until the nodes enforce them. Errors: BadParam, *[admin.MissingError], Quota,
-// Conflict.
-func (s Groups) Change(ctx context.Context, items []api.GroupChange) (out api.GroupsApplied, err error) {
+// Change applies all of the changes or none, waits until the nodes enforce them, and then runs their cleanup. Errors: BadParam,
+// *[admin.MissingError], Quota, Conflict, Forbidden.
+func (s Groups) Change(ctx context.Context, r api.GroupChanges) (out api.GroupsApplied, err error) {
 	before := s.enforcer.Chain()
-	auditGroups(ctx, before.View, items)
-	changes, err := s.parseChanges(items)
+	auditGroups(ctx, before.View, r)
+	changes, err := s.parseChanges(r.Items)
+	if err != nil {
+		return out, err
+	}
+	sale, err := s.prepareSale(ctx, changes, r.Cleanup)
 	if err != nil {
 		return out, err
 	}
@@ -130,6 +135,7 @@ func (s Groups) Change(ctx context.Context, items []api.GroupChange) (out api.Gr
 	}
 	out.Warnings = s.describeSurprises(before, s.cluster.Store.View(), changes)
 	out.PendingNodes = s.cluster.ConfirmAccess(ctx)
+	sale.finish(ctx, &out)
 	return out, nil
 }
 
@@ -179,33 +185,75 @@ func (s Groups) parseChanges(items []api.GroupChange) (changes []raftstore.Group
 	return changes, nil
 }
 
-// auditGroups describes changes for the audit log, with the rules that they replace or delete.
-func auditGroups(ctx context.Context, view raftstore.View, items []api.GroupChange) {
-	audit.Target(ctx, "access groups "+strings.Join(conv.Map(items, func(c api.GroupChange) string { return c.Name }), " "))
+// auditGroups describes a request for the audit log, with the rules that it replaces or deletes.
+func auditGroups(ctx context.Context, view raftstore.View, r api.GroupChanges) {
+	audit.Summarize(ctx, summarizeGroups(view, r))
 	replaced := map[string]api.ListRules{}
-	for _, c := range items {
+	for _, c := range r.Items {
 		if old := view.Group(c.Name); old != nil && (c.Delete || c.Rules != nil) {
 			replaced[c.Name] = conv.Map(old.Rules, ruleToAPI)
 		}
 	}
-	var before any
+	var before, after any = nil, r.Items
 	if len(replaced) > 0 {
 		before = replaced
 	}
-	audit.Change(ctx, before, items)
+	if r.Cleanup != nil {
+		after = r
+	}
+	audit.Change(ctx, before, after)
 }
 
-// prepareDryRun checks changes, and returns the question for the nodes and the warnings. Its errors are those of [Groups.Change].
-func (s Groups) prepareDryRun(items []api.GroupChange, limit int) (q groupDryRun, warnings []string, err error) {
-	if q.Changes, err = s.parseChanges(items); err != nil {
-		return q, nil, err
+// summarizeGroups names the groups of a request, what it does with them, and the users that it concerns, so that a search finds each.
+func summarizeGroups(view raftstore.View, r api.GroupChanges) string {
+	moved := movedRules(conv.Map(r.Items, func(c api.GroupChange) raftstore.GroupChange {
+		return raftstore.GroupChange{Name: c.Name, RemoveRules: rulesFromAPI(c.RemoveRules), AddRules: rulesFromAPI(c.AddRules)}
+	}))
+	var acts []string
+	add := func(is bool, words ...string) {
+		if is {
+			acts = append(acts, strings.Join(words, " "))
+		}
+	}
+	topics := func(rules []api.ListRule) string {
+		return strings.Join(slices.Compact(conv.Map(rules, func(r api.ListRule) string { return r.Topic })), " ")
+	}
+	for _, c := range r.Items {
+		exists, isSeller := view.Group(c.Name) != nil, len(moved[c.Name]) > 0
+		add(c.Delete, "delete", c.Name)
+		add(c.Rules != nil && !exists, "create", c.Name)
+		add(c.Rules != nil && exists, "replace the rules of", c.Name)
+		add(isSeller, "move rules for", topics(c.RemoveRules), "from", c.Name)
+		add(len(c.RemoveRules) > 0 && !isSeller, "remove rules from", c.Name)
+		add(len(c.AddRules) > 0, "add rules to", c.Name)
+		add(len(c.RemoveMembers) > 0, "remove members", strings.Join(c.RemoveMembers, " "), "from", c.Name)
+		add(len(c.AddMembers) > 0, "add members", strings.Join(conv.Map(c.AddMembers, func(m api.GroupMember) string { return m.Username }), " "), "to", c.Name)
+	}
+	if c := r.Cleanup; c != nil {
+		add(len(c.DeviceUsers) > 0, "end the sessions of", strings.Join(c.DeviceUsers, " "))
+		add(len(c.Retained) > 0, "delete the retained messages of", strings.Join(c.Retained, " "))
+	}
+	groups := "access groups " + strings.Join(conv.Map(r.Items, func(c api.GroupChange) string { return c.Name }), " ")
+	return strings.TrimSuffix(groups+": "+strings.Join(acts, "; "), ": ")
+}
+
+// prepareDryRun checks changes, and returns the question for the nodes. It adds the warnings and the counts of the cleanup to out. Its
+// errors are those of [Groups.Change].
+func (s Groups) prepareDryRun(ctx context.Context, r api.AccessDryRunRequest, limit int, out *api.AccessDryRun) (q groupDryRun, err error) {
+	if q.Changes, err = s.parseChanges(r.Groups); err != nil {
+		return q, err
+	}
+	sale, err := s.prepareSale(ctx, q.Changes, r.Cleanup)
+	if err != nil {
+		return q, err
 	}
 	after, err := s.cluster.Store.ViewWithGroups(q.Changes...)
 	if err != nil {
-		return q, nil, groupError(err)
+		return q, groupError(err)
 	}
-	q.Limit = limit
-	return q, s.describeSurprises(s.enforcer.Chain(), after, q.Changes), nil
+	q.Limit, out.Warnings = limit, s.describeSurprises(s.enforcer.Chain(), after, q.Changes)
+	sale.preview(ctx, out)
+	return q, nil
 }
 
 // dryRunGroups answers askDryRunGroups.

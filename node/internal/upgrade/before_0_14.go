@@ -17,6 +17,7 @@ var before0_14 = []step{
 	{precedes: v0_14, name: "ask about control characters in topics", needsOwnDefaults: true, check: checkUnportableTopics},
 	{precedes: v0_14, name: "ask about the topics that an HTTP service ignores", check: checkIgnoredTopics, needsOwnDefaults: true},
 	{precedes: v0_14, name: "advise on the topics that an HTTP service ignores", advise: adviseOnIgnoredTopics},
+	{precedes: v0_14, name: "advise on the replays of groups", advise: adviseOnReplays},
 }
 
 // strictTopicsAdvice ends the alert of 0.13.0 about an accepted topic with a control character.
@@ -76,4 +77,13 @@ func adviseOnIgnoredTopics(a Access) []string {
 			"to keep the earlier behavior, set %[1]s = per_client", authhttp.NomatchKey, value)}
 	}
 	return nil
+}
+
+// adviseOnReplays asks nothing, because a suspended replay keeps its position.
+func adviseOnReplays(a Access) []string {
+	if !a.Stored.HasGroups() {
+		return nil
+	}
+	return []string{"a topic that only a group allows can no longer be replayed from a stream: " +
+		"to keep that right, run: lacewing ctl acl group add-rules GROUP 'allow subscribe $replay/#'"}
 }

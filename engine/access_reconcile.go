@@ -353,7 +353,7 @@ func (p *plan) spareAllowedTopics() {
 // A change is what applying a plan has done.
 type change struct {
 	suspended   []*sub
-	reactivated int
+	reactivated []*sub
 	hasLost     bool // a subscription has been suspended, or has lost a part
 	hasGained   bool // a subscription is allowed again, or has gained a part
 	wakes       bool // deliveries that were blocked may be able to continue
@@ -379,7 +379,7 @@ func (p *plan) apply(b *Batch, state uint32) (c change, isFinal bool) {
 	} else {
 		wasBlocked := s.permissions.Load().IsWaiting() || s.stall() != notStalled
 		p.applyConnected(b, &c)
-		c.wakes = wasBlocked && !p.holds || c.reactivated > 0
+		c.wakes = wasBlocked && !p.holds || len(c.reactivated) > 0
 		remaining = p.remainingCauses()
 	}
 	for _, u := range p.subs {
@@ -391,7 +391,6 @@ func (p *plan) apply(b *Batch, state uint32) (c change, isFinal bool) {
 // applyConnected changes the subscriptions and replaces the permissions of a connected client. Session.subMu is held.
 func (p *plan) applyConnected(b *Batch, c *change) {
 	s := p.s
-	var allowed []*sub
 	// A provisional subscription has been suspended before, so its denial is not new.
 	c.hasLost = slices.ContainsFunc(p.subs, func(u subReview) bool {
 		return u.from == subActive && u.to == subSuspended || u.toParts.Union(u.parts()) != u.toParts
@@ -413,19 +412,18 @@ func (p *plan) applyConnected(b *Batch, c *change) {
 		case u.to == subSuspended:
 			c.suspended = append(c.suspended, u.sub)
 		default:
-			allowed = append(allowed, u.sub)
-			c.reactivated++
+			c.reactivated = append(c.reactivated, u.sub)
 		}
 	}
 	// The order ensures that the router never matches a subscription whose grant the permissions lack.
 	s.suspend(b, c.suspended)
-	for _, q := range p.grantJudged(allowed) {
+	for _, q := range p.grantJudged(c.reactivated) {
 		p.found = finding{}
 		p.Answer(q.Entry, q.Client, q.Request)
 		p.follow(p.found)
 		p.holds, p.retries = true, p.retries || p.found.question == nil
 	}
-	for _, u := range allowed {
+	for _, u := range c.reactivated {
 		s.setStanding(b, u, subActive)
 	}
 	if p.isSettled() {

@@ -129,9 +129,12 @@ func (p *plan) report(b *Batch, k *check, c change) {
 	s, e, v := p.s, b.e, &b.e.revocation
 	client := ClientName{s.clientID, p.info.Username, p.info.HasUsername}
 	v.subscriptions.Add(int64(len(c.suspended)))
-	for _, u := range c.suspended {
-		for _, h := range e.hooks.Load().happened {
+	for _, h := range e.hooks.Load().happened {
+		for _, u := range c.suspended {
 			h(ClientEvent{Kind: SubscribeRefused, Client: client, Code: packet.NotAuthorized, Topic: u.name, Text: suspensionText})
+		}
+		for _, u := range c.reactivated {
+			h(ClientEvent{Kind: SubscriptionResumed, Client: client, Topic: u.name})
 		}
 	}
 	log := func(limiter *loglimit.Limiter, level slog.Level, message, key string, n int) {
@@ -143,7 +146,7 @@ func (p *plan) report(b *Batch, k *check, c change) {
 		}
 	}
 	log(&v.suspensions, slog.LevelWarn, "subscriptions suspended: the access rules deny them", "subscriptions", len(c.suspended))
-	log(&v.reactivations, slog.LevelInfo, "suspended subscriptions are allowed again", "subscriptions", c.reactivated)
+	log(&v.reactivations, slog.LevelInfo, "suspended subscriptions are allowed again", "subscriptions", len(c.reactivated))
 	switch {
 	case p.conn == nil || k.isInline:
 	case len(c.suspended) > 0 && !p.scrutiny.isNewLogin && p.conn.disconnectsOnDenial(e):
@@ -230,6 +233,7 @@ func (s *Session) noteBlocked() {
 // A backlogSurvey describes the unsent messages that a session has in memory.
 type backlogSurvey struct {
 	kept      int
+	withheld  int  // the kept messages that have a deny rule of their own
 	isStalled bool // the next message is kept
 	blocks    bool // an allowed message is behind a kept one
 	hasPages  bool
@@ -256,6 +260,9 @@ func (v sessionView) surveyBacklog(p *permission.Permissions, now int64) backlog
 			x.blocks = x.blocks || x.kept > 0 && !sl.Msg.IsExpired(now)
 		case permission.Keep:
 			x.kept++
+			if p.HasOwnDenial(sl.Msg.Topic) {
+				x.withheld++
+			}
 			x.isStalled = x.isStalled || isFirst
 			if mayChangeMember(sl) {
 				if x.shared == nil {
@@ -488,6 +495,7 @@ func (x droppedBacklog) nameRule() string {
 // A KeptBacklog describes the undelivered messages that a client does not get, because the access rules deny them.
 type KeptBacklog struct {
 	Messages int       // in memory
+	Withheld int       // those of them that a deny rule hides even if their subscription is allowed again
 	OnDisk   int       // further queued messages, which are judged when they are loaded
 	DropAt   time.Time // when they are dropped at the earliest; zero while they block no allowed message
 }
@@ -501,7 +509,7 @@ func (e *Engine) KeptBacklogOf(clientID string) (k KeptBacklog, ok bool) {
 	p := s.permissions.Load()
 	s.view(func(v sessionView) {
 		x := v.surveyBacklog(p, e.time())
-		k.Messages, k.OnDisk = x.kept, v.status().paged
+		k.Messages, k.Withheld, k.OnDisk = x.kept, x.withheld, v.status().paged
 		ok = x.kept > 0 || !x.isComplete && x.hasPages && p.HasSuspended()
 	})
 	if at := s.blockedAt(); at != 0 {

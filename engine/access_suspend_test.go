@@ -137,6 +137,26 @@ func TestBacklogThatBlocksNothingStays(t *testing.T) {
 	}
 }
 
+func TestBacklogCountsWhatItsOwnRuleDenies(t *testing.T) {
+	const secret = `{deny, all, subscribe, ["orders/secret"]}. `
+	for name, rules := range map[string]string{"no match": typoAndNews, "a last deny rule": typoAndNews + " {deny, all}."} {
+		t.Run(name, func(t *testing.T) {
+			withBacklog(t, "orders/#", nil, func(x *backlogScene) {
+				x.send("orders/1", 2)
+				x.send("orders/secret", 1)
+				x.load(secret + rules)
+				x.login()
+				if kept, _ := x.e().KeptBacklogOf("device"); kept.Messages != 3 || kept.Withheld != 1 {
+					x.t.Errorf("got %+v, want 3 messages of which 1 is withheld", kept)
+				}
+				x.load(secret + ordersAndNews)
+				x.until("the backlog", func() bool { x.elapse(time.Second); return x.device.isDrained() })
+				x.want(2, 0)
+			})
+		})
+	}
+}
+
 func TestBacklogGoesAfterItHasBlockedAnAllowedMessage(t *testing.T) {
 	leave := func(x *backlogScene) {
 		x.device.giveUp()

@@ -58,12 +58,13 @@ type ClientEventKind byte
 
 // The kinds of events.
 const (
-	ClientCame       ClientEventKind = iota + 1 // the client connected
-	ClientLeft                                  // the client disconnected; once for each ClientCame
-	LoginRefused                                // a CONNECT was rejected
-	PublishRefused                              // a PUBLISH was rejected
-	SubscribeRefused                            // a filter of a SUBSCRIBE was rejected
-	SessionOver                                 // a persistent session ended
+	ClientCame          ClientEventKind = iota + 1 // the client connected
+	ClientLeft                                     // the client disconnected; once for each ClientCame
+	LoginRefused                                   // a CONNECT was rejected
+	PublishRefused                                 // a PUBLISH was rejected
+	SubscribeRefused                               // a filter of a SUBSCRIBE was rejected
+	SessionOver                                    // a persistent session ended
+	SubscriptionResumed                            // the access rules allow a suspended subscription again
 )
 
 // fireEvent calls the Happened hooks. No lock is held.

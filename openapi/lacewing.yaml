@@ -2318,6 +2318,7 @@ paths:
         - {name: type, in: query, description: Only bans of this type., schema: {$ref: '#/components/schemas/BanType'}}
         - {name: value, in: query, description: 'Only bans on exactly this client ID, username, IP address or range.', schema: {type: string, minLength: 1, maxLength: 65536}}
         - {name: q, in: query, description: 'Text that the value, the reason or the author contains, ignoring case, or an IP address that a banned range contains.', schema: {type: string, maxLength: 65535}}
+        - {name: address, in: query, description: 'Only bans on this IP address, or on a range that contains it.', schema: {type: string, minLength: 1, maxLength: 100}}
         - {$ref: '#/components/parameters/cursor'}
         - {$ref: '#/components/parameters/limit'}
       responses:
@@ -3908,6 +3909,7 @@ components:
       required: [messages, on_disk]
       properties:
         messages: {type: integer, description: Denied messages in memory.}
+        withheld: {type: integer, description: 'How many of `messages` a deny rule withholds even if their subscription is allowed again. Absent if there are none.', x-go-type-skip-optional-pointer: true}
         on_disk: {type: integer, description: 'Further queued messages on disk, which are judged when they are loaded.'}
         drop_at: {type: string, format: date-time, description: 'When they are dropped at the earliest. Absent while they block no allowed message.'}
 
@@ -3921,7 +3923,7 @@ components:
 
     EventKind:
       type: string
-      enum: [connected, disconnected, taken_over, kicked, refused_login, refused_publish, refused_subscribe, dropped, session_ended]
+      enum: [connected, disconnected, taken_over, kicked, refused_login, refused_publish, refused_subscribe, subscription_resumed, dropped, session_ended]
 
     Event:
       type: object
@@ -5444,7 +5446,7 @@ components:
           enum: [list, group, all_clients, rules, nomatch]
           x-go-type: string
           description: "The list of a user, a group, the list for all clients, the cluster's rules or the ACL file, or `mqtt.acl_nomatch`."
-        username: {type: string, description: 'The user that has the list, or a member of the group. Absent in the row of the group itself.', x-go-type-skip-optional-pointer: true}
+        username: {type: string, description: 'The user that has the list, a member of the group, or the only user to whom a common rule gives the topic. Absent in the row of the group itself.', x-go-type-skip-optional-pointer: true}
         group: {type: string, x-go-type-skip-optional-pointer: true}
         until: {type: string, format: date-time, description: When the membership expires.}
         rule: {type: string}

@@ -273,7 +273,7 @@ func (s *session) subscriptionsSearch() *cobra.Command {
 }
 
 func (s *session) eventsCommand() *cobra.Command {
-	const kinds = "connected, disconnected, taken_over, kicked, refused_login, refused_publish, refused_subscribe, dropped or session_ended"
+	const kinds = "connected, disconnected, taken_over, kicked, refused_login, refused_publish, refused_subscribe, subscription_resumed, dropped or session_ended"
 	var user, kind string
 	limit := 50
 	c := leaf("events [clientid]", "List recent client events, newest first", func(cmd *cobra.Command, args []string) error {

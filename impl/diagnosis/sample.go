@@ -314,7 +314,7 @@ func (m *Monitor) keptBacklog(clientID string) *api.KeptBacklog {
 	if !ok {
 		return nil
 	}
-	return &api.KeptBacklog{Messages: k.Messages, OnDisk: k.OnDisk, DropAt: conv.NonZero(k.DropAt.UTC())}
+	return &api.KeptBacklog{Messages: k.Messages, Withheld: k.Withheld, OnDisk: k.OnDisk, DropAt: conv.NonZero(k.DropAt.UTC())}
 }
 
 // client builds a client's API row from its current state and the rates of the last round. All client rows are built

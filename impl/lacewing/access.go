@@ -78,7 +78,7 @@ func (h *handlers) CreateBan(ctx context.Context, r api.CreateBanRequestObject) 
 
 // ListBans implements list_bans.
 func (h *handlers) ListBans(_ context.Context, r api.ListBansRequestObject) (api.ListBansResponseObject, error) {
-	filter := access.BanFilter{As: conv.Deref(r.Params.Type), Who: conv.Deref(r.Params.Value), Search: conv.Deref(r.Params.Q)}
+	filter := access.BanFilter{As: conv.Deref(r.Params.Type), Who: conv.Deref(r.Params.Value), Search: conv.Deref(r.Params.Q), Address: conv.Deref(r.Params.Address)}
 	bans, total, next, err := h.admin.Bans.BansAfter(filter, conv.Deref(r.Params.Cursor), admin.RowLimit(r.Params.Limit, 50))
 	return api.ListBans200JSONResponse{Total: total, Next: next, Items: conv.Map(bans, func(b access.Ban) api.ActiveBan {
 		return api.ActiveBan{

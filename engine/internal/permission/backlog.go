@@ -53,6 +53,26 @@ func (p *Permissions) Judge(name string) Fate {
 // Keeps reports whether Judge returns Keep.
 func (p *Permissions) Keeps(name string) bool { return p.Judge(name) == Keep }
 
+// HasOwnDenial reports whether a rule denies a topic of a suspended subscription, and is not the rule that denies that subscription. Such
+// a message stays hidden when the subscription is allowed again. p has a Listing.
+func (p *Permissions) HasOwnDenial(name string) (has bool) {
+	l := p.listing
+	firstMatch := func(text string) (int, Verdict) {
+		_, own, _ := l.scope.ForRules(l.client, text)
+		return l.firstMatch(p.limit, own, AnyQoS)
+	}
+	ofTopic, v := firstMatch(name)
+	for x := p.suspended; x != nil && v == Deny; x = x.next {
+		if topic.Match(x.filter, name) {
+			ofFilter, _ := firstMatch(x.filter)
+			if has = ofTopic < ofFilter; !has {
+				break
+			}
+		}
+	}
+	return has
+}
+
 // isSuspended reports whether a suspended subscription matches a topic that is not allowed by itself.
 func (p *Permissions) isSuspended(name string) bool {
 	for x := p.suspended; x != nil; x = x.next {

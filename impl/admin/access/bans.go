@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"net/netip"
 	"strings"
 	"time"
@@ -54,14 +55,18 @@ func (s *Bans) Bans(_ context.Context, w admin.Window) (admin.Page[Ban], error) 
 type BanFilter struct {
 	As, Who string
 	Search  string // text that Who, Reason or By contains, ignoring case, or an address that the ban covers
+	Address string // an IP address that the ban covers
 }
 
 // BansAfter returns the page of matching active bans that follows cursor, the number of all that match, and the next cursor or "".
-// Error: BadPage.
+// Errors: BadPage, BadParam.
 func (s *Bans) BansAfter(f BanFilter, cursor string, limit int) (page []Ban, total int, next string, err error) {
 	after, err := base64.RawURLEncoding.DecodeString(cursor)
 	if err != nil {
 		return nil, 0, "", admin.Fail(admin.BadPage, "invalid cursor")
+	}
+	if _, err := netip.ParseAddr(f.Address); err != nil && f.Address != "" {
+		return nil, 0, "", admin.Fail(admin.BadParam, fmt.Sprintf("%.100q is not an IP address", f.Address))
 	}
 	as, who, _ := strings.Cut(string(after), " ")
 	view, now := s.cluster.Store.View(), s.cluster.Now()
@@ -86,21 +91,24 @@ func (s *Bans) BansAfter(f BanFilter, cursor string, limit int) (page []Ban, tot
 func (f BanFilter) each(view raftstore.View, now time.Time, visit func(raftstore.Ban)) {
 	search := strings.ToLower(f.Search)
 	contains := func(text string) bool { return strings.Contains(strings.ToLower(text), search) }
-	address, _ := netip.ParseAddr(f.Search) // no range contains an invalid one
-	covers := func(b raftstore.Ban) bool {
+	searched, _ := netip.ParseAddr(f.Search) // no range contains an invalid one
+	wanted, _ := netip.ParseAddr(f.Address)
+	covers := func(b raftstore.Ban, address netip.Addr) bool {
 		if !address.IsValid() || b.As != BanIPAddress {
 			return false
 		}
+		address = address.Unmap().WithZone("")
 		banned, _ := netip.ParsePrefix(b.Who)
-		return banned.Contains(address.Unmap())
+		return banned.Contains(address) || b.Who == address.String()
 	}
 	check := func(b raftstore.Ban) {
-		if !b.Ended(now) && (search == "" || contains(b.Who) || contains(b.Reason) || contains(b.By) || covers(b)) {
+		isFound := search == "" || contains(b.Who) || contains(b.Reason) || contains(b.By) || covers(b, searched)
+		if isFound && !b.Ended(now) && (f.Address == "" || covers(b, wanted)) {
 			visit(b)
 		}
 	}
 	for _, as := range []string{BanClientID, BanIPAddress, BanUsername} {
-		if f.As != "" && f.As != as {
+		if f.As != "" && f.As != as || f.Address != "" && as != BanIPAddress {
 			continue
 		}
 		if f.Who == "" {

@@ -159,6 +159,10 @@ func (l *Log) happened(ev engine.ClientEvent) {
 		}
 		l.tallies.count(e, rest)
 		return
+	case engine.SubscriptionResumed:
+		e.kind, e.reason = api.EventKindSubscriptionResumed, "the access rules allow it again"
+		l.tallies.count(e, rest)
+		return
 	case engine.ClientCame:
 		e.kind = api.EventKindConnected
 		if len(ev.Login.Mountpoint) <= maxReasonLen { // it can contain the client's names

@@ -2,9 +2,11 @@ package acl
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
 // This file compares rules with whole filters, for reports and warnings. It decides no request.
@@ -26,6 +28,55 @@ func (r *Rules) Grants(c *engine.ClientInfo, action engine.Action, filter string
 		}
 	}
 	return indexes, false
+}
+
+// SoleUsername returns the only username to which the allow rule with the given index can give some topic of a filter, or "" if there may
+// be several. The filter is one of tenant, which may be empty.
+func (r *Rules) SoleUsername(index int, tenant, filter string) (sole string) {
+	u := &r.rules[index]
+	if n, isNamed := u.selector.(named); isNamed && !n.clientID {
+		return n.name
+	}
+	for _, p := range u.topics {
+		if !overlaps(p.looseFilter(&engine.ClientInfo{}), filter) {
+			continue
+		}
+		name := p.usernameIn(filter)
+		if name == "" || sole != "" && name != sole {
+			return ""
+		}
+		sole = name
+	}
+	if sole == "" {
+		return ""
+	}
+	return tenantname.Add(tenant, sole)
+}
+
+// usernameIn returns the text that a filter has in the place of a username in p, or "" if the filter leaves it open.
+func (p *pattern) usernameIn(filter string) string {
+	const usernameMark = "\x00" // no topic has it
+	var text strings.Builder
+	for _, x := range p.parts {
+		switch x.kind {
+		case literal:
+			text.WriteString(x.text)
+		case username:
+			text.WriteString(usernameMark)
+		default:
+			text.WriteString(unknownMark)
+		}
+	}
+	own, wanted := strings.Split(text.String(), "/"), strings.Split(filter, "/")
+	for i := 0; i < min(len(own), len(wanted)) && !p.slashes; i++ {
+		before, after, hasUsername := strings.Cut(own[i], usernameMark)
+		name, hasPrefix := strings.CutPrefix(wanted[i], before)
+		name, hasSuffix := strings.CutSuffix(name, after)
+		if hasUsername && hasPrefix && hasSuffix && !topic.HasWildcard(name) {
+			return name
+		}
+	}
+	return ""
 }
 
 func (u *rule) hasAction(action engine.Action) bool {

@@ -1,6 +1,7 @@
 package accesslist
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -55,6 +56,27 @@ func TestSlowRevisionDelaysNoExpiry(t *testing.T) {
 		cancel()
 		synctest.Wait()
 	})
+}
+
+func TestCommonRuleNamesItsOnlyUser(t *testing.T) {
+	s := openStore(t)
+	testkit.Must(t, s.CreateTenant(t.Context(), "acme", 0, raftstore.TenantQuotas{}))
+	next := parse(t, `{allow, {user, "root"}, publish, ["ops/#"]}. {allow, all, publish, ["two/%u/+", "two/+/%u"]}.`)
+	chain := Chain{Next: next, View: put(t, s, list("bob", "deny all dev/#"),
+		list(raftstore.AllClients, "allow publish dev/${username}/#", "allow publish in/${clientid}/u-${username}", "allow publish news"))}
+	for filter, want := range map[string]string{
+		"dev/ann/x": "[ann]", "dev/ann/#": "[ann]", "dev/+/x": "[?]", "dev/#": "[?]", "dev/bob/x": "[]", "$tenant/acme/dev/joe/x": "[acme:joe]",
+		"in/7/u-ann": "[ann]", "news": "[?]", "ops/x": "[root]", "two/ann/bob": "[?]", "two/ann/ann": "[ann]",
+	} {
+		var got []string
+		chain.EachGrant(engine.ActionPublish, filter, Grant{}, func(g Grant) bool {
+			got = append(got, cmp.Or(g.SoleUsername, "?"))
+			return true
+		})
+		if fmt.Sprint(got) != want {
+			t.Errorf("%s: got %v, want %s", filter, got, want)
+		}
+	}
 }
 
 func TestReports(t *testing.T) {

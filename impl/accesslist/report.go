@@ -38,6 +38,8 @@ type Grant struct {
 	Rule   string
 	// Membership has the username of a list, the name of a group, or both for a member of that group.
 	raftstore.Membership
+	// SoleUsername is the only user to whom a common rule gives the topic, or "" if there may be several.
+	SoleUsername string
 }
 
 // EachGrant calls visit for the allow rules that may give a client an action on some topic of a valid filter: once for each user whose list
@@ -61,12 +63,24 @@ func (c Chain) EachGrant(action engine.Action, filter string, from Grant, visit 
 		return true
 	}
 	goesOn := true
+	// reportRule visits one rule. For a common rule that fits only one user, it names that user, unless the user's list denies the topic.
+	reportRule := func(g Grant, rules *acl.Rules, index int) {
+		if g.Source == CommonList || g.Source == NextRules {
+			g.SoleUsername = c.Style.forTopic(rules, filter).SoleUsername(index, tenant, filter)
+		}
+		if g.SoleUsername != "" && c.hasRules() {
+			if _, isDenied := grants(c.ownRules(g.SoleUsername), c.userClient(g.SoleUsername)); isDenied {
+				return
+			}
+		}
+		goesOn = goesOn && visit(g)
+	}
 	// report visits the rules that grant the filter to client, and reports whether they deny the rest.
 	report := func(g Grant, stored []raftstore.AccessRule, rules *acl.Rules, client *engine.ClientInfo) bool {
 		indexes, isClosed := grants(rules, client)
 		for _, i := range indexes {
 			g.Rule = stored[i].String()
-			goesOn = goesOn && visit(g)
+			reportRule(g, rules, i)
 		}
 		return isClosed
 	}
@@ -112,7 +126,7 @@ func (c Chain) EachGrant(action engine.Action, filter string, from Grant, visit 
 	if len(ofNext) > 0 {
 		sources := c.Next.Sources()
 		for _, i := range ofNext {
-			goesOn = goesOn && visit(Grant{Source: NextRules, Rule: fmt.Sprintf("line %d: %.500s", sources[i].Line, sources[i].Text)})
+			reportRule(Grant{Source: NextRules, Rule: fmt.Sprintf("line %d: %.500s", sources[i].Line, sources[i].Text)}, c.Next, i)
 		}
 	}
 	return isClosed

@@ -52,7 +52,7 @@ func (s Groups) Grants(ctx context.Context, filter, action, cursor string, limit
 		case len(out.Items) < limit:
 			last = at
 			out.Items = append(out.Items, api.TopicGrant{
-				Action: a.String(), Source: string(g.Source), Username: g.Username, Group: g.Group, Until: conv.OptionalTime(g.Until), Rule: g.Rule,
+				Action: a.String(), Source: string(g.Source), Username: cmp.Or(g.Username, g.SoleUsername), Group: g.Group, Until: conv.OptionalTime(g.Until), Rule: g.Rule,
 			})
 		default:
 			hasMore = true

@@ -128,7 +128,7 @@ func (u UserImports) start(ctx context.Context, kind CredentialKind, file []byte
 		status.Warnings = append(status.Warnings, fmt.Sprintf("the plugin %s is not loaded, so these passwords are not checked yet; run: lacewing ctl plugins load %[1]s --all-nodes", kind))
 	}
 	if status.Total > status.Replacing && s.cluster.Store.ConfinesNewUsers(s.withNewUsersConfined(ctx, kind)) {
-		status.Warnings = append(status.Warnings, "each new user without a list starts confined, because lists are in use: "+confinedAdvice)
+		status.Warnings = append(status.Warnings, "each new user without a list or a group starts confined, because lists are in use: "+confinedAdvice)
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()

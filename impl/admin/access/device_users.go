@@ -154,7 +154,11 @@ func (s *Service) addCredential(ctx context.Context, c raftstore.Credential, sup
 	}
 	s.warnOfAnonymousAccess(ctx)
 	l := s.cluster.Store.View().AccessList(c.ID)
-	if s.cluster.Store.ConfinesNewUsers(ctx) && l != nil && l.IsDeleted() && !conv.Deref(superuser) {
+	switch {
+	case !s.cluster.Store.ConfinesNewUsers(ctx) || l == nil || !l.IsDeleted() || conv.Deref(superuser):
+	case s.enforcer.Chain().IsMember(c.ID):
+		admin.Warn(ctx, "user %.100q is already a member of a group, so it may use the topics of its groups at once", c.ID)
+	default:
 		admin.Warn(ctx, "user %.100q starts confined, because lists are in use: "+confinedAdvice, c.ID)
 	}
 	return nil

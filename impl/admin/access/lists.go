@@ -232,6 +232,7 @@ func (s Lists) ReplaceCommon(ctx context.Context, rules api.ListRules, unconfine
 	applied, err := s.edit(ctx, ReplaceLists, []api.UserAccess{list})
 	if err == nil {
 		applied.PendingNodes = s.confirmSubscriptions(ctx, []string{AllClients})
+		applied.Warnings = append(applied.Warnings, s.describeCommonConfinement()...)
 	}
 	return applied, err
 }
@@ -252,7 +253,26 @@ func (s Lists) Delete(ctx context.Context, username string, unconfine bool) (app
 	default:
 		applied.PendingNodes = s.cluster.ConfirmAccess(ctx)
 	}
+	if err == nil && unconfine {
+		applied.Warnings = append(applied.Warnings, s.describeCommonConfinement()...)
+	}
 	return applied, err
+}
+
+// describeCommonConfinement returns a warning if even a user without rules of its own is confined, so that ending a confinement frees nobody.
+func (s Lists) describeCommonConfinement() []string {
+	var cause string
+	switch {
+	case !deniesUnmatched(s.cluster, s.enforcer):
+		return nil
+	case !keepsConfinement(s.cluster):
+		cause = config.NoMatchKey + " is deny"
+	case s.cluster.Store.View().AccessList(AllClients).Confines():
+		cause = "the list for all clients has or has had an allow rule"
+	default:
+		cause = "the common rules or a backend allow only some topics"
+	}
+	return []string{"every client is still denied what no rule allows, because " + cause}
 }
 
 // confirmSubscriptions is [admin.Cluster.ConfirmAccess] that also has the subscriptions checked against the lists of the given users.

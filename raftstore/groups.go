@@ -145,8 +145,8 @@ func (s *Store) ChangeGroups(ctx context.Context, changes ...GroupChange) error 
 			return err
 		}
 	}
-	// Every node would pay for a refused command, and again at each start. The view may be behind, so a refusal is checked twice.
-	if _, err := s.ViewWithGroups(changes...); errors.Is(err, ErrLimit) && s.Sync(ctx) {
+	// Every node would pay for a refused command, and again at each start. The view may be behind, so it is brought up to date first.
+	if s.mayExceedLimit(changes) && s.Sync(ctx) {
 		if _, err := s.ViewWithGroups(changes...); errors.Is(err, ErrLimit) {
 			return err
 		}
@@ -157,6 +157,28 @@ func (s *Store) ChangeGroups(ctx context.Context, changes ...GroupChange) error 
 		return cmp.Or[error](detailed, refuseGroups(notFound, "another request has changed the groups meanwhile; try again"))
 	}
 	return err
+}
+
+// mayExceedLimit counts only what changes add, which is much cheaper than applying them.
+func (s *Store) mayExceedLimit(changes []GroupChange) bool {
+	view, joined, members := s.View(), map[string]int{}, 0
+	for _, c := range changes {
+		rules := c.Rules
+		if g := view.Group(c.Name); g != nil && rules == nil {
+			rules = g.Rules
+		}
+		if len(rules)+len(c.AddRules) > MaxListRules {
+			return true
+		}
+		for _, m := range c.AddMembers {
+			if joined[m.Username]++; joined[m.Username]+len(view.MembershipsOf(m.Username)) > MaxGroupsOfUser {
+				return true
+			}
+		}
+		members += len(c.AddMembers)
+	}
+	t := &view.s.groups
+	return max(tree.Len(t.byName)+len(changes), tree.Len(t.members)+members, tree.Len(view.s.lists.byName)+len(joined)) > s.limits.Credentials
 }
 
 // ViewWithGroups returns the view that valid changes would lead to, and stores nothing. Error: *[GroupError].

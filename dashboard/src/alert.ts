@@ -2,6 +2,7 @@
 import { alarmViews } from './alarms.gen'
 import type { Schemas } from './api'
 import { cluster } from './cluster'
+import { withPages } from './commands'
 import { withLocalTimes } from './format'
 import { can } from './login'
 import { to, type ViewName } from './route'
@@ -29,33 +30,8 @@ export function summary({ kind, name = '', severity, figures, node }: Alert): st
 	return t.now.sentences[kind]?.({ ...figures, tiebreaker: Number(!!isTiebreaker) }, severity === 'critical')
 }
 
-/** The commands of `lacewing ctl` for which a page exists. The broker's messages are in English, so the names of the pages are too. */
-const commandPages: [RegExp, string][] = [
-	[/^users add/, 'Device users'],
-	[/^config set mqtt\./, 'Settings'],
-	[/^plugins (un)?load/, 'Plugins'],
-	[/^cluster (force-leave|drain --stop)/, 'Nodes'],
-	[/^sessions delete/, 'Clients'],
-	[/^rules show/, 'Rules'],
-	[/^(bridges|webhook) list/, 'Bridges & web hooks'],
-	[/^listeners restart/, 'Listeners'],
-	[/^top/, 'Disk and memory'],
-	[/^plugins list/, 'Plugins'],
-	[/^sinks show/, 'Sinks'],
-	[/^streams list/, 'Streams'],
-	[/^reload certificates/, 'Certificates'],
-	[/^acl (import|rollback)/, 'Access rules'],
-]
-
 /** Returns the message of an alert with local times, and with pages in place of commands. */
 export const messageOf = ({ message }: Alert) => withPages(withLocalTimes(message))
-
-/** Replaces each command that is quoted or ends a message of the broker with its page, if it has one. */
-export const withPages = (message: string) =>
-	message.replace('with the dead-letters commands of lacewing ctl', 'on the page Dead letters').replace(/(run)?(?::? "lacewing ctl ([^"]+)"|(?::|(?<= with)) lacewing ctl ([^;,()]+?)(?=\)?\.?$))/g, (text, run?: string, quoted?: string, last?: string) => {
-		const page = commandPages.find(([command]) => command.test(quoted ?? last!))?.[1]
-		return page ? `${run ? 'use' : ''} the page ${page}` : text
-	})
 
 /** The plugins that have a view of their own. */
 const pluginViews = new Map<string, ViewName>([

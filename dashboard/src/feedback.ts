@@ -1,5 +1,7 @@
 // Dialogs that ask before an action, and the toast that reports its result.
 import { ref, shallowRef } from 'vue'
+import { withPages } from './commands'
+import { sentence, withLocalTimes } from './format'
 import type { FieldProps } from './ui/Field.vue'
 
 export interface DialogField<Name extends string> extends FieldProps {
@@ -18,9 +20,11 @@ export interface Question<Name extends string> {
 	text?: string
 	/** The label of the confirm button. */
 	action: string
+	/** The label of that button once `warn` has returned a text. By default, it is the action with "anyway". */
+	confirmation?: string
 	danger?: boolean
 	fields?: Record<Name, DialogField<NoInfer<Name>>>
-	/** Returns a consequence that the user cannot see in the dialog, if there is one. The user then has to confirm once more. */
+	/** Returns a consequence that the user cannot see in the dialog, if there is one, with a paragraph on each line. The user then has to confirm once more. */
 	warn?(values: Record<Name, string>): Promise<string | false | undefined>
 	/** Does the work and returns the text of the toast. If it throws, the dialog stays open and shows the error. */
 	run(values: Record<Name, string>): Promise<string | void>
@@ -46,14 +50,17 @@ export function showToast(text: string, bad = false) {
 	if (!bad) timer = setTimeout(() => (toast.value = { text: '', bad: false }), 6000)
 }
 
-/** What the nodes have warned of when they made a change. It stays until it is dismissed, or until the next change. */
+/** What the nodes have warned of when they made a change. It stays until it is dismissed, or until the next change or page. */
 export const warnings = ref<string[]>([])
 let warnedAt = 0
+
+/** Turns a warning of the broker into a sentence of the console. */
+export const warningText = (warning: string) => sentence(withPages(withLocalTimes(warning)))
 
 /** Shows the warnings of a change. One form can send several requests, so those of the last seconds stay. */
 export function showWarnings(texts: string[]) {
 	const recent = Date.now() - warnedAt < 3000 ? warnings.value : []
-	warnings.value = [...new Set([...recent, ...texts])]
+	warnings.value = [...new Set([...recent, ...texts.map(warningText)])]
 	if (texts.length) warnedAt = Date.now()
 }
 

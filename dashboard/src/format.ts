@@ -51,6 +51,16 @@ export function moment(at?: string | number): string {
 	return (isToday(d) ? time : date).format(d)
 }
 
+/** Converts a timestamp to the value of a `datetime-local` input, which leaves out seconds that are zero. */
+export function toLocalInput(at?: string): string {
+	if (at === undefined) return ''
+	const d = new Date(at)
+	return new Date(d.getTime() - d.getTimezoneOffset() * 60_000).toISOString().slice(0, 19).replace(/:00$/, '')
+}
+
+/** Converts the value of a `datetime-local` input to a timestamp. If it still shows `original`, that is returned exactly. */
+export const fromLocalInput = (value: string, original?: string) => (value === toLocalInput(original) ? original : value ? new Date(value).toISOString() : undefined)
+
 /** Formats the period between two timestamps. It ends now if the second is absent. */
 export function timeRange(since: string, until?: string): string {
 	const [from, to] = [new Date(since), until ? new Date(until) : new Date()]

@@ -1,6 +1,7 @@
 // Routing by URL fragment: #/view/id?name=value.
 import { computed, shallowRef } from 'vue'
 import { confirmDiscard, editedDrafts } from './drafts'
+import { warnings } from './feedback'
 import type { Texts } from './texts/en'
 
 export type ViewName = keyof Texts['menu']
@@ -36,11 +37,12 @@ function losesDraft(next: Route) {
 
 window.addEventListener('hashchange', async () => {
 	const { view, id, query } = route.value
-	if (losesDraft(read()) && !(await confirmDiscard())) history.pushState(null, '', to(view as ViewName, id, query))
-	else route.value = read()
+	if (losesDraft(read()) && !(await confirmDiscard())) return history.pushState(null, '', to(view as ViewName, id, query))
+	route.value = read()
+	warnings.value = [] // they concern the page that the user has left
 })
 
-/** Opens a URL without asking about drafts, after their object has been saved or deleted. */
+/** Opens a URL without asking about drafts, after their object has been saved or deleted. The warnings of that change stay. */
 export function proceed(hash: string) {
 	if (hash !== location.hash) history.pushState(null, '', hash)
 	route.value = read()

@@ -154,7 +154,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await logOut()
 		await page.evaluate(() => (location.hash = ''))
 		await logIn('pia', password)
-		same(await page.locator('#menu li a').evaluateAll((links) => links.map((a) => a.hash)), ['#/devices', '#/bans'], 'menu')
+		same(await page.locator('#menu li a').evaluateAll((links) => links.map((a) => a.hash)), ['#/devices', '#/acl', '#/bans'], 'menu')
 		await go('device/meter')
 		await field('Rules').fill('allow all own/#')
 		await button('Apply').click()

@@ -147,6 +147,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		same(await stored('ssl'), [], 'settings after errors')
 		await field('Certificate file').fill(`${certificates}/cert.pem`)
 		await expand('TLS')
+		await field('Session tickets', page.locator('details').filter({ has: page.locator('summary', { hasText: 'TLS' }) })).waitFor()
 		await field('CA certificate file').fill(`${certificates}/ca.pem`)
 		await field('Certificate check').selectOption('verify_peer')
 		await field('Require a client certificate').check()

@@ -1,7 +1,7 @@
 // The pages of n1, while the Go test stops n3 and then n2. endpoint is the URL of an HTTP server.
 import { same } from '../session.mjs'
 
-export default async function ({ page, main, region, step, go, button, field, row, see, answer, publish, until, logIn, call }, endpoint) {
+export default async function ({ page, main, region, step, go, button, field, row, see, submit, answer, dialog, picture, publish, until, logIn, call }, endpoint) {
 	const api = 'api/lacewing/v1/'
 	const nodeRow = (name, state) => region('Nodes').getByRole('row').filter({ hasText: name }).filter({ hasText: state })
 	await logIn('ada', 'a password')
@@ -33,6 +33,23 @@ export default async function ({ page, main, region, step, go, button, field, ro
 			await row(name).waitFor()
 			await see(/n3@127\.0\.0\.1/) // the counters lack that node
 		}
+	})
+
+	await step('the deletion of a sale is offered again while a node is down', async () => {
+		const items = [{ name: 'seller', rules: [{ permission: 'allow', action: 'subscribe', topic: 'hp/sn1/#' }] }, { name: 'buyer', rules: [] }]
+		same(await call('PATCH', `${api}acl/groups`, { items }), 200, 'status of creating the groups')
+		const users = 'End the sessions of these device users'
+		await go('acl?tab=groups&group=seller')
+		await button('Move rules').click()
+		await submit('Move rules', { 'To group': 'buyer', [users]: 'sn1' })
+		await submit('Confirm the move')
+		await see(/The rules have moved.*may remain on n3@127\.0\.0\.1/, dialog)
+		same(await field(users, dialog).inputValue(), 'sn1', 'users of the repeated deletion')
+		await submit('Delete')
+		await submit('Confirm the deletion')
+		await see(/Data was deleted.*may remain on n3@127\.0\.0\.1/, dialog)
+		await picture('an unfinished sale')
+		await answer('Cancel')
 	})
 
 	await step('access rules are changed with a node down', async () => {

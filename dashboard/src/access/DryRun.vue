@@ -1,6 +1,7 @@
 <script setup lang="ts">
 // The clients that would lose access under other rules.
 import type { Schemas } from '../api'
+import { warningText } from '../feedback'
 import { count } from '../format'
 import { to } from '../route'
 import { t } from '../texts'
@@ -22,7 +23,7 @@ const columns: Column<Schemas['AccessLoss']>[] = [
 
 <template>
 	<Notice :tone="result.clients || result.warnings.length || result.unchecked_nodes.length ? 'warning' : 'good'">{{ summary(result) }}</Notice>
-	<Notice v-for="warning in result.warnings" :key="warning" tone="warning">{{ warning }}</Notice>
+	<Notice v-for="warning in result.warnings" :key="warning" tone="warning">{{ warningText(warning) }}</Notice>
 	<Card v-if="result.items.length" :title="t.acl.losses" flush>
 		<Table :label="t.acl.losses" :columns="columns" :rows="result.items" :by="(r) => [r.client_id, r.action, r.topic].join('\n')" limited />
 		<p v-if="total(result) > result.items.length" class="foot quiet">{{ t.common.rows('1', count(result.items.length), count(total(result))) }}</p>

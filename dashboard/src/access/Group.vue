@@ -11,9 +11,11 @@ import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Field from '../ui/Field.vue'
 import Notice from '../ui/Notice.vue'
-import { changeGroups, describeLosses, findGroup } from './groups'
-import { lineOf, parseRules, type Rule } from './lists'
+import { consequences, dryRun } from './acl'
+import { changeGroups, findGroup } from './groups'
+import { blameLines, lineOf, parseRules, type Rule } from './lists'
 import Memberships from './Memberships.vue'
+import { cleanUpSale, moveRules } from './sale'
 
 const { name } = defineProps<{ name: string }>()
 const g = t.groups
@@ -45,27 +47,12 @@ const save = () =>
 	task.run(async () => {
 		const rules = parseRules(draft.value, base.value)
 		const change = { name, remove_rules: without(base.value, rules), add_rules: without(rules, base.value) }
-		const text = await describeLosses(change)
-		if (text) await ask({ title: t.acl.apply_title, text, action: t.acl.apply, danger: true, run: () => apply(change) })
+		const losses = await dryRun({ groups: [change] }).catch(blameLines(change.add_rules))
+		if (losses.clients) await ask({ title: t.acl.apply_title, text: consequences(losses), action: t.acl.apply, danger: true, run: () => apply(change) })
 		else showToast(await apply(change))
 	})
 
-function planMove(values: { target: string; rules: string }) {
-	const rules = parseRules(values.rules, base.value)
-	return [{ name, remove_rules: rules }, { name: values.target, add_rules: rules }]
-}
-const move = () =>
-	ask({
-		title: g.move,
-		text: g.move_means,
-		action: g.move,
-		fields: {
-			target: { label: g.target, required: true, mono: true, trims: true },
-			rules: { label: t.acl.rules, type: 'text', value: draft.value, required: true, mono: true },
-		},
-		warn: (values) => describeLosses(...planMove(values)),
-		run: (values) => apply(...planMove(values)),
-	})
+const move = () => moveRules(name, base.value, stored.refresh)
 
 const remove = () =>
 	ask({
@@ -89,6 +76,7 @@ const remove = () =>
 		<Card :title="g.rules_of(plain(name))">
 			<template v-if="can('provisioner')" #actions>
 				<button type="button" :disabled="edited || !base.length" @click="move">{{ g.move }}</button>
+				<button type="button" @click="cleanUpSale(name)">{{ g.clean_up }}</button>
 				<button type="button" @click="remove">{{ t.common.delete }}</button>
 			</template>
 			<Field v-model="draft" :label="t.acl.rules" type="text" :hint="`${g.syntax} ${t.lists.no_retain}`" :error="task.error.value" placeholder="allow subscribe hp/sn1/state" :disabled="!can('provisioner')" mono />

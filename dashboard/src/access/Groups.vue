@@ -6,7 +6,7 @@ import { ask } from '../feedback'
 import { count } from '../format'
 import { can } from '../login'
 import { poll } from '../poll'
-import { parameter } from '../route'
+import { parameter, proceed } from '../route'
 import { t } from '../texts'
 import Card from '../ui/Card.vue'
 import Icon from '../ui/Icon.vue'
@@ -37,7 +37,7 @@ const add = () =>
 		async run({ name }) {
 			if (await findGroup(name)) throw new ApiError(409, g.exists) // the request would remove its rules
 			const text = await changeGroups({ name, rules: [] })
-			location.hash = linkToGroup(name)
+			proceed(linkToGroup(name))
 			return text
 		},
 	})

@@ -1,8 +1,8 @@
 <script setup lang="ts">
 // Imports device users from a file, with progress and errors by line.
 import { computed, ref, shallowRef, useId, watch } from 'vue'
-import { withPages } from '../alert'
 import { lacewing, unwrap, type ApiError, type Schemas } from '../api'
+import { withPages } from '../commands'
 import { useTask } from '../feedback'
 import { count, plain, sentence } from '../format'
 import type { operations } from '../gen/lacewing'

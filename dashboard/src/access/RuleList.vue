@@ -4,7 +4,7 @@ import { computed, ref, shallowRef, watch } from 'vue'
 import { withPending } from '../actions'
 import { ifMatch, lacewing, orNull, unwrap, type Schemas } from '../api'
 import { useDraft } from '../drafts'
-import { ask, showToast, useTask } from '../feedback'
+import { ask, showToast, showWarnings, useTask } from '../feedback'
 import { can } from '../login'
 import { poll } from '../poll'
 import { t } from '../texts'
@@ -13,9 +13,9 @@ import Field from '../ui/Field.vue'
 import Notice from '../ui/Notice.vue'
 import { consequences, dryRun } from './acl'
 import DryRun from './DryRun.vue'
-import { lineOf, parseRules, type Rule } from './lists'
+import { blameLines, lineOf, parseRules, withLines, type Rule } from './lists'
 
-const { username } = defineProps<{ username?: string }>()
+const { username, isMember } = defineProps<{ username?: string; /** Whether the user has a group, which confines it too. */ isMember?: boolean }>()
 const l = t.lists
 const mayEdit = can('operator') || can('provisioner')
 
@@ -23,7 +23,7 @@ async function load(signal: AbortSignal): Promise<{ rules?: Rule[]; text: string
 	const list = await (username ? unwrap(lacewing.GET('/acl/user', { params: { query: { username } }, signal })).catch(orNull) : unwrap(lacewing.GET('/acl/all_clients', { signal })))
 	return { rules: list?.rules, text: (list?.rules ?? []).map(lineOf).join('\n'), etag: list?.etag, exists: !!list?.etag, confined: !!list && 'confined' in list && !!list.confined }
 }
-const stored = poll(load, 10)
+const stored = poll(load, 10, [() => isMember])
 
 // The draft follows the stored rules until it is edited.
 const draft = ref('')
@@ -38,7 +38,10 @@ const parse = () => parseRules(draft.value, base.value?.rules)
 const task = useTask()
 const result = shallowRef<Schemas['AccessDryRun']>()
 watch(draft, () => ([result.value, task.error.value] = [undefined, '']))
-const preview = (rules: Rule[]) => dryRun(username ? { user: { username, rules } } : { all_clients: { rules } })
+async function preview(rules: Rule[]) {
+	const losses = await dryRun(username ? { user: { username, rules } } : { all_clients: { rules } }).catch(blameLines(rules))
+	return { ...losses, warnings: losses.warnings.map((warning) => withLines(warning, rules)) }
+}
 const tryDraft = () => task.run(async () => void (result.value = await preview(parse())))
 
 function store(rules: Rule[]) {
@@ -50,16 +53,17 @@ function store(rules: Rule[]) {
 }
 async function apply(rules: Rule[]) {
 	const applied = await store(rules)
+	showWarnings(applied?.warnings.map((warning) => withLines(warning, rules)) ?? [])
 	await stored.refresh()
 	restart()
 	result.value = undefined
-	return applied ? withPending([l.saved, ...applied.warnings].join(' '), applied) : l.saved
+	return applied ? withPending(l.saved, applied) : l.saved
 }
 const save = () =>
 	task.run(async () => {
 		const rules = parse()
-		const losses = can('operator') ? await preview(rules) : undefined // a provisioner may not see the clients
-		if (losses?.clients) await ask({ title: t.acl.apply_title, text: consequences(losses), action: t.acl.apply, danger: true, run: () => apply(rules) })
+		const losses = await preview(rules)
+		if (losses.clients) await ask({ title: t.acl.apply_title, text: consequences(losses), action: t.acl.apply, danger: true, run: () => apply(rules) })
 		else showToast(await apply(rules))
 	})
 
@@ -76,7 +80,8 @@ const unconfine = () =>
 				: await unwrap(lacewing.PUT('/acl/all_clients', { params: { header }, body: { rules: stored.data.value?.rules ?? [], unconfine: true } }))
 			await stored.refresh()
 			restart()
-			return withPending(l.saved, applied)
+			showWarnings(applied.warnings) // they say what else confines the clients
+			return applied.warnings.length && !applied.pending_nodes.length ? '' : withPending(l.unconfined, applied)
 		},
 	})
 </script>
@@ -85,8 +90,8 @@ const unconfine = () =>
 	<Card :title="username ? l.of_user : l.of_all">
 		<Notice v-if="stored.error.value" tone="critical">{{ stored.error.value }}</Notice>
 		<Notice v-if="stored.data.value?.confined">
-			{{ username ? l.confined : l.confined_all }}
-			<template v-if="can(username ? 'provisioner' : 'admin')" #actions><button type="button" @click="unconfine">{{ l.unconfine }}</button></template>
+			{{ isMember ? l.confined_member : username ? l.confined : l.confined_all }}
+			<template v-if="!isMember && can(username ? 'provisioner' : 'admin')" #actions><button type="button" @click="unconfine">{{ l.unconfine }}</button></template>
 		</Notice>
 		<Field
 			v-model="draft"
@@ -100,7 +105,7 @@ const unconfine = () =>
 		/>
 		<div v-if="mayEdit" class="buttons">
 			<button v-if="edited" type="button" class="plain" @click="restart">{{ t.common.discard }}</button>
-			<button v-if="can('operator')" type="button" :disabled="task.busy.value || !edited" @click="tryDraft">{{ t.acl.dry_run }}</button>
+			<button type="button" :disabled="task.busy.value || !edited" @click="tryDraft">{{ t.acl.dry_run }}</button>
 			<button v-if="can('provisioner')" type="button" class="primary" :disabled="task.busy.value || !edited" @click="save">{{ t.acl.apply }}</button>
 		</div>
 	</Card>

@@ -42,9 +42,9 @@ const columns: Column<Schemas['UserAccess']>[] = [
 	<Notice v-if="memberships?.total">{{ t.lists.also_groups }}</Notice>
 	<Card flush>
 		<template #head><SearchBox v-model="q" :label="t.devices.search" /></template>
-		<template v-if="can('admin')" #actions><button type="button" @click="add"><Icon name="plus" />{{ t.lists.add }}</button></template>
+		<template v-if="can('provisioner')" #actions><button type="button" @click="add"><Icon name="plus" />{{ t.lists.add }}</button></template>
 		<Table :label="t.lists.tab" :columns="columns" :rows="data?.items" :by="(u) => u.username" :none="q ? t.devices.no_match : t.lists.none" icon="shield" />
 		<Pager v-model="cursors" :size="size" :page="data" />
 	</Card>
-	<RuleList />
+	<RuleList v-if="can('viewer')" />
 </template>

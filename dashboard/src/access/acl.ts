@@ -1,6 +1,7 @@
 // Dry runs of access rules.
 import { lacewing, unwrap, type Schemas } from '../api'
-import { count, sentence } from '../format'
+import { warningText } from '../feedback'
+import { count } from '../format'
 import { t } from '../texts'
 
 export const dryRun = (body: Schemas['AccessDryRunRequest']) => unwrap(lacewing.POST('/acl/dry_run', { body }))
@@ -13,4 +14,4 @@ export function summary({ sessions, clients, subscriptions, topics, narrowed, qu
 }
 
 /** The text of a confirmation: what would be lost, and the warnings about the rules. */
-export const consequences = (result: Schemas['AccessDryRun']) => [summary(result), ...result.warnings.map(sentence)].join(' ')
+export const consequences = (result: Schemas['AccessDryRun']) => [summary(result), ...result.warnings.map(warningText)].join(' ')

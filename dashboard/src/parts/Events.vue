@@ -25,12 +25,12 @@ const frozen = shallowRef<Event[]>()
 const exhausted = ref(false)
 const events = computed(() => frozen.value ?? data.value?.items)
 
-const tones: Record<Event['kind'], Tone> = { connected: 'good', disconnected: 'off', session_ended: 'off', taken_over: 'warning', kicked: 'info', refused_login: 'warning', refused_publish: 'warning', refused_subscribe: 'warning', dropped: 'critical' }
+const tones: Record<Event['kind'], Tone> = { connected: 'good', disconnected: 'off', session_ended: 'off', taken_over: 'warning', kicked: 'info', refused_login: 'warning', refused_publish: 'warning', refused_subscribe: 'warning', subscription_resumed: 'good', dropped: 'critical' }
 const rows = computed(() => {
 	if (!events.value) return undefined
 	const merged = new Map<string, Row>()
 	for (const e of events.value) {
-		const repeats = e.kind === 'dropped' || e.kind.startsWith('refused')
+		const repeats = e.kind === 'dropped' || e.kind === 'subscription_resumed' || e.kind.startsWith('refused')
 		const key = [e.kind, (e.kind === 'refused_login' && e.username) || e.client_id, e.reason, repeats || e.at + e.node].join('\n')
 		const row = merged.get(key) ?? { ...e, key, count: 0, topics: new Set(), clients: new Set() }
 		merged.set(key, row)

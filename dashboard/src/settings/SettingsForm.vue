@@ -43,7 +43,7 @@ const rows = computed(() => {
 function sectionOf({ key, added, section }: Entry & { added: boolean }): 'main' | 'tls' | 'advanced' {
 	if (added || props.main?.includes(key)) return 'main'
 	if (section) return section
-	if (/(^|[._])(ssl|d?tls|alpn|ciphers|verify|server_name_indication|(ca)?certfile|keyfile)([._]|$)/.test(key)) return 'tls'
+	if (/(^|[._])(ssl|d?tls|alpn|ciphers|reuse_sessions|verify|server_name_indication|(ca)?certfile|keyfile)([._]|$)/.test(key)) return 'tls'
 	return props.main || (props.entries.length > 10 && /pool|timeout|cache|retry|queue\.|dead_letters|max_|encoding|acceptors|content_type|answer/.test(key)) ? 'advanced' : 'main'
 }
 const sections = computed(() => {

@@ -52,10 +52,12 @@ async function submit() {
 		<p v-if="q.text" class="quiet">{{ q.text }}</p>
 		<Field v-for="{ name, props } in fields" :key="name" v-model="values[name]" v-bind="props" :data-field="name" :error="errors[name]" @update:model-value="errors[name] = undefined" />
 		<Notice v-if="error" tone="critical">{{ error }}</Notice>
-		<Notice v-else-if="warning" tone="warning">{{ warning }}</Notice>
+		<Notice v-else-if="warning" tone="warning">
+			<div class="stack tight"><p v-for="line in warning.split('\n')" :key="line">{{ line }}</p></div>
+		</Notice>
 		<template #buttons>
 			<button type="button" :disabled="busy" @click="close(false)">{{ t.common.cancel }}</button>
-			<button class="primary" :class="{ danger: q.danger || warning }" :disabled="busy">{{ warning ? t.common.anyway(q.action) : q.action }}</button>
+			<button class="primary" :class="{ danger: q.danger || warning }" :disabled="busy">{{ warning ? (q.confirmation ?? t.common.anyway(q.action)) : q.action }}</button>
 		</template>
 	</Dialog>
 </template>

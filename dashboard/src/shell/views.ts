@@ -47,7 +47,7 @@ export const views: Record<ViewName, View> = {
 	devices: { section: 'security', icon: 'device', also: 'provisioner' },
 	device: { parent: 'devices', also: 'provisioner' },
 	tenants: { section: 'security', icon: 'users' },
-	acl: { section: 'security', icon: 'shield' },
+	acl: { section: 'security', icon: 'shield', also: 'provisioner' },
 	bans: { section: 'security', icon: 'ban', also: 'provisioner' },
 	certificates: { section: 'security', icon: 'certificate' },
 	nodes: { section: 'cluster', icon: 'server' },

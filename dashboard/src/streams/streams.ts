@@ -1,7 +1,7 @@
 // The actions on streams, and the queries of their messages.
 import { ifMatch, lacewing, unwrap, type Schemas } from '../api'
-import { ask, type DialogField } from '../feedback'
-import { count, fromBase64, plain, sentence, span } from '../format'
+import { ask, showWarnings, type DialogField } from '../feedback'
+import { count, fromBase64, plain, span } from '../format'
 import { refine } from '../route'
 import { t } from '../texts'
 import { splitFilters } from '../topics/filters'
@@ -98,7 +98,10 @@ const definitionFields = (stream?: Stream): Record<keyof Definition, DialogField
 })
 const specOf = ({ filters, max_age, max_size, replay }: Definition, stream?: Stream) => ({ filters: splitFilters(filters, stream?.filters), max_age, max_size, replay: replay === 'true' })
 
-const withWarnings = (message: string, { warnings = [] }: Stream) => [message, ...warnings.map(sentence)].join(' ')
+function withWarnings(message: string, { warnings = [] }: Stream) {
+	showWarnings(warnings)
+	return message
+}
 
 export const create = () =>
 	ask({

@@ -28,10 +28,11 @@ import Table, { type Column } from '../ui/Table.vue'
 
 type Version = Schemas['AccessRuleVersion']
 const a = t.acl
-const tabs = { rules: a.rules, users: t.lists.tab, groups: t.groups.tab, history: a.history, who: t.groups.who, ...(can('operator') && { test: t.access.may }) }
-const tab = parameter<keyof typeof tabs>('tab', 'rules', Object.keys(tabs))
-const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/acl', { signal })), 10)
-const versions = poll((signal) => unwrap(lacewing.GET('/acl/versions', { signal })), 30, [() => data.value?.version])
+const seesRules = can('viewer') // a provisioner has only the lists of users and the groups
+const tabs = { ...(seesRules && { rules: a.rules }), users: t.lists.tab, groups: t.groups.tab, ...(seesRules && { history: a.history }), who: t.groups.who, ...(can('operator') && { test: t.access.may }) }
+const tab = parameter<keyof typeof tabs>('tab', seesRules ? 'rules' : 'groups', Object.keys(tabs))
+const { data, error, refresh } = poll(async (signal) => (seesRules ? unwrap(lacewing.GET('/acl', { signal })) : undefined), 10)
+const versions = poll(async (signal) => (seesRules ? unwrap(lacewing.GET('/acl/versions', { signal })) : undefined), 30, [() => data.value?.version])
 
 // The draft follows the active rules until it is edited. `base` is what it started from, so that the node can refuse a
 // change that would overwrite someone else's.

@@ -1,6 +1,7 @@
 <script setup lang="ts">
 // The audit log: who changed what, with the values before and after.
 import { computed, ref, shallowRef, watch } from 'vue'
+import { lineOf } from '../access/lists'
 import { download, lacewing, unwrap, type Schemas } from '../api'
 import { attempt } from '../feedback'
 import { count, moment, plain } from '../format'
@@ -45,15 +46,34 @@ const actionNames = new Map([
 	['act_on_clients', 'kick, ban or delete clients'],
 	['act_on_connector', 'start or stop a connector'],
 ])
-function words({ action, target }: Entry) {
-	const text = actionNames.get(action) ?? action.replace(/^put_/, 'save_').replaceAll('_', ' ')
+
+/** Says what a request has done with groups, because one operation makes every change. It returns '' for a request that is too long to be recorded whole. */
+function describeGroupChanges({ before, after }: Entry) {
+	const { items = [], cleanup } = (Array.isArray(after) ? { items: after } : (after ?? {})) as Partial<Schemas['GroupChanges']>
+	const has = (test: (change: Schemas['GroupChange']) => unknown) => items.some(test)
+	const existed = (name: string) => typeof before === 'string' || Object.hasOwn(before ?? {}, name)
+	const isMove = has((from) => from.remove_rules?.some((rule) => has((to) => to !== from && to.add_rules?.some((added) => lineOf(added) === lineOf(rule)))))
+	const acts = {
+		'move rules to another group': isMove,
+		'create a group': has((c) => c.rules && !existed(c.name)),
+		'delete a group': has((c) => c.delete),
+		'change the rules of a group': has((c) => (c.rules && existed(c.name)) || (!isMove && (c.add_rules?.length || c.remove_rules?.length))),
+		'add or edit a member': has((c) => c.add_members?.length),
+		'remove a member': has((c) => c.remove_members?.length),
+		'clean up after a sale': cleanup,
+	}
+	return Object.entries(acts).flatMap(([text, isDone]) => (isDone ? text : [])).join(', ')
+}
+function words(entry: Entry) {
+	const { action, target } = entry
+	const text = (action === 'change_access_groups' && describeGroupChanges(entry)) || (actionNames.get(action) ?? action.replace(/^put_/, 'save_').replaceAll('_', ' '))
 	return target?.startsWith('dry run of') ? `Dry run: ${text}` : text.charAt(0).toUpperCase() + text.slice(1)
 }
 const columns: Column<Entry>[] = [
 	{ id: 'time', head: t.events.at, text: (e) => moment(e.time), from: 'm' },
 	{ id: 'actor', head: a.actor, name: (e) => e.actor },
 	{ id: 'action', head: a.action, text: words, wraps: true },
-	{ id: 'target', head: a.target, name: (e) => e.target, from: 'm' },
+	{ id: 'target', head: a.target, name: (e) => e.target, wraps: true, from: 'm' },
 	{ id: 'result', head: a.result },
 	{ id: 'address', head: t.clients.address, text: (e) => e.address ?? a.types.ctl, from: 'l' },
 ]

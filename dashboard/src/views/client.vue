@@ -28,10 +28,15 @@ const isDots = id === '.' || id === '..' // a browser removes such a segment fro
 const { data, error, refresh } = poll(async (signal) => (isDots ? null : unwrap(lacewing.GET('/clients/{client_id}', { params: { path }, signal })).catch(orNull)))
 const queue = poll(async (signal) => can('operator') && !isDots && unwrap(lacewing.GET('/clients/{client_id}/queue', { params: { path, query: { limit: 10 } }, signal })).catch(orNull))
 const subscriptions = poll((signal) => unwrap(lacewing.GET('/subscriptions', { params: { query: { client_id: id, limit: 200 } }, signal })), 10)
+const hostOf = (address: string) => address.replace(/:\d+$/, '').replace(/[[\]]/g, '')
 const ban = poll(async (signal) => {
-	const find = async (type: Schemas['BanType'], value?: string) => value && (await unwrap(lacewing.GET('/bans', { params: { query: { type, value } }, signal }))).items[0]
-	return (await find('client_id', id)) || (await find('username', data.value?.username))
-}, 15, [() => data.value?.username])
+	const find = async (query: { type?: Schemas['BanType']; value?: string; address?: string }) => (await unwrap(lacewing.GET('/bans', { params: { query: { ...query, limit: 1 } }, signal }))).items[0]
+	// A banned client often has no session, and then only its events know its username and its address.
+	const events = data.value === null ? (await unwrap(lacewing.GET('/events', { params: { query: { client_id: id, limit: 10 } }, signal }))).items : []
+	const { username, address } = data.value ?? events.find((e) => e.address) ?? {}
+	const ip = address && hostOf(address)
+	return (await find({ type: 'client_id', value: id })) || (username && (await find({ type: 'username', value: username }))) || (ip && /^[\d.]+$|:/.test(ip) && (await find({ address: ip })))
+}, 15, [() => data.value === null, () => data.value?.username, () => data.value?.address])
 
 const past = useTemplateRef('past')
 function after() {
@@ -82,7 +87,7 @@ const actions = computed((): Action[] => (!data.value || !can('operator') ? [] :
 function start(action: Action) {
 	const { username, address = '' } = data.value!
 	if (action !== 'ban' || !/^auto[a-z2-7]{16}$/.test(id)) return act(action, { client_ids: [id] }, 1)
-	return username ? addBan('username', username) : addBan('ip_address', address.replace(/:\d+$/, '').replace(/[[\]]/g, ''))
+	return username ? addBan('username', username) : addBan('ip_address', hostOf(address))
 }
 
 const unsubscribe = (filter: string) =>
@@ -119,8 +124,9 @@ const filters: Column<Schemas['Subscription']>[] = [
 			<button v-for="action in actions" :key="action" type="button" :class="{ danger: action !== 'kick' }" @click="start(action).then(after)">{{ t.actions[action].verb }}</button>
 		</template>
 		<Notice v-if="data?.kept" tone="warning">
-			{{ p.kept(count(data.kept.messages)) }} {{ data.kept.on_disk ? p.kept_on_disk(count(data.kept.on_disk)) : '' }}
+			{{ p.kept(count(data.kept.messages - (data.kept.withheld ?? 0))) }} {{ data.kept.on_disk ? p.kept_on_disk(count(data.kept.on_disk)) : '' }}
 			{{ data.kept.drop_at ? p.kept_until(moment(data.kept.drop_at)) : p.kept_for_now }}
+			{{ data.kept.withheld ? p.kept_withheld(count(data.kept.withheld)) : '' }}
 		</Notice>
 		<Facts v-if="data" :facts="tiles" tiles />
 		<Card v-else-if="data === null" flush><Empty icon="cable" :text="isDots ? p.dots : p.no_session" /></Card>

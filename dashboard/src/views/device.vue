@@ -1,5 +1,6 @@
 <script setup lang="ts">
 // One device user, with its superuser flag and its access rules. A username can have rules without having a password here.
+import { computed, useTemplateRef } from 'vue'
 import Memberships from '../access/Memberships.vue'
 import RuleList from '../access/RuleList.vue'
 import { clientsOf } from '../actions'
@@ -16,7 +17,9 @@ import Page from '../ui/Page.vue'
 const l = t.lists
 const name = route.value.id
 const kind = parameter<Schemas['DeviceUserKind']>('kind', 'username', ['client_id'])
-const { data, error, refresh } = poll(async (signal) => (await unwrap(lacewing.GET('/device_users', { params: { query: { kind: kind.value, name } }, signal }))).items[0] ?? null, 15, [kind])
+const { data: found, error, refresh } = poll((signal) => unwrap(lacewing.GET('/device_users', { params: { query: { kind: kind.value, name } }, signal })), 15, [kind])
+const data = computed(() => found.value && (found.value.items[0] ?? null))
+const memberships = useTemplateRef('memberships')
 const ban = poll(async (signal) => (await unwrap(lacewing.GET('/bans', { params: { query: { type: kind.value, value: name } }, signal }))).items[0], 15, [kind]).data
 
 function setSuperuser(superuser: boolean) {
@@ -47,11 +50,12 @@ function setSuperuser(superuser: boolean) {
 			<button v-if="data && !data.file && can('admin')" type="button" @click="setSuperuser(!data.superuser)">{{ data.superuser ? l.demote : l.promote }}</button>
 		</template>
 		<Notice v-if="data === null">{{ l.no_password }}</Notice>
+		<Notice v-if="data && !found?.plugin_loaded" tone="warning">{{ t.devices.unused(kind === 'username' ? 'emqx_auth_username' : 'emqx_auth_clientid') }}</Notice>
 		<Notice v-if="data?.file">{{ t.devices.from_file(data.file) }}</Notice>
 		<Notice v-if="data?.superuser" tone="warning">{{ l.bypasses }}</Notice>
 		<template v-if="kind === 'username' && name">
-			<RuleList :username="name" />
-			<Memberships :username="name" />
+			<RuleList :username="name" :is-member="!!memberships?.total" />
+			<Memberships ref="memberships" :username="name" />
 		</template>
 		<Notice v-else>{{ l.by_username }}</Notice>
 	</Page>

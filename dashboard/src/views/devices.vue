@@ -1,6 +1,7 @@
 <script setup lang="ts">
 // The passwords that the broker stores for MQTT clients, by username or by client ID.
 import { computed, reactive, ref, watch } from 'vue'
+import { findMemberships } from '../access/groups'
 import Import from '../access/Import.vue'
 import { lineOf } from '../access/lists'
 import { checkLeftoverSessions, checkSpaces, checkTenantPrefix } from '../access/names'
@@ -44,6 +45,8 @@ const setup = can('viewer') ? cluster().setup : undefined
 const isOpen = computed(() => !!setup && !!openEndpoints()?.length)
 const plugin = computed(() => (kind.value === 'username' ? 'emqx_auth_username' : 'emqx_auth_clientid'))
 const unloaded = computed(() => plugins?.data.value?.find(({ name, off }) => name === plugin.value && off.length))
+/** Whether the responding node checks no login against these users. Unlike `unloaded`, every role can read it. */
+const isUnused = computed(() => data.value?.plugin_loaded === false)
 const params = () => ({ query: { kind: kind.value } })
 const importing = ref(false)
 
@@ -58,12 +61,19 @@ async function rulesOf(username: string): Promise<string> {
 	return (lines.length > 5 ? [...lines.slice(0, 5), t.events.others(count(lines.length - 5))] : lines).join('; ')
 }
 
+/** Names the groups of a name, whose memberships exist independently of its user too. It returns '' if there are none. */
+async function groupsOf(username: string): Promise<string> {
+	if (kind.value !== 'username') return ''
+	const { items, total } = await findMemberships({ username, limit: 5 })
+	return [items.map(({ group }) => plain(group)).join(', '), total > items.length && t.events.others(count(total - items.length))].filter(Boolean).join(' ')
+}
+
 async function add() {
-	await setup?.refresh()
+	await Promise.all([setup?.refresh(), refresh()])
 	const loads = isFirst.value
 	if (loads && !(await replaceDefaultPassword())) return
 	const connected = endpoints().reduce((sum, e) => sum + (e.clients_without_login ?? 0), 0)
-	const warnings = [loads && d.first, loads && connected > 0 && d.first_locks_out(count(connected)), !loads && isOpen.value && d.anonymous]
+	const warnings = [loads && d.first, loads && connected > 0 && d.first_locks_out(count(connected)), !loads && isUnused.value && d.unused(plugin.value), !loads && isOpen.value && d.anonymous]
 	return ask({
 		title: d.add,
 		text: warnings.filter(Boolean).join(' '),
@@ -71,14 +81,14 @@ async function add() {
 		danger: loads && connected > 0,
 		fields: { name: { label: t.access.kinds[kind.value], required: true, mono: true, trims: true, blame: /exists|name/ }, password: { label: t.login.password, type: 'secret', required: true, blame: /password/i } },
 		async warn({ name, password }) {
-			const [rules, ...hints] = await Promise.all([rulesOf(name), checkLeftoverSessions(kind.value, name), checkTenantPrefix(name)])
-			return [rules && d.has_rules(rules), ...hints, checkSpaces(password)].filter(Boolean).join(' ')
+			const [rules, groups, ...hints] = await Promise.all([rulesOf(name), groupsOf(name), checkLeftoverSessions(kind.value, name), checkTenantPrefix(name)])
+			return [rules && d.has_rules(rules), groups && d.has_groups(groups), ...hints, checkSpaces(password)].filter(Boolean).join(' ')
 		},
 		async run(body) {
 			await unwrap(lacewing.POST('/device_users', { params: params(), body }))
 			if (loads) await setLoaded(plugin.value, { loaded: true })
 			await Promise.all([refresh(), plugins?.refresh(), setup?.refresh()])
-			return t.access.added(plain(body.name))
+			return isUnused.value ? d.added_unused(plain(body.name)) : t.access.added(plain(body.name))
 		},
 	})
 }
@@ -110,8 +120,8 @@ async function removeUsers(names: string[], subject: string, means: string) {
 }
 const remove = (name: string) =>
 	attempt(async () => {
-		const rules = await rulesOf(name)
-		await removeUsers([name], plain(name), rules ? `${d.delete_means} ${d.delete_rules(rules)}` : d.delete_means)
+		const [rules, groups] = await Promise.all([rulesOf(name), groupsOf(name)])
+		await removeUsers([name], plain(name), [d.delete_means, rules && d.delete_rules(rules), groups && d.delete_groups(groups)].filter(Boolean).join(' '))
 	})
 
 const removeHidden = (name: string) =>
@@ -158,7 +168,7 @@ const exportAll = () =>
 
 const columns = computed((): Column<Schemas['DeviceUser']>[] => [
 	{ id: 'name', head: t.access.kinds[kind.value] },
-	{ id: 'superuser', head: t.menu.acl, text: (u) => (u.superuser ? t.lists.superuser : t.lists.apply), from: 'm' },
+	{ id: 'superuser', head: t.menu.acl, text: (u) => (u.superuser ? t.lists.superuser : isUnused.value ? d.not_in_effect : t.lists.apply), from: 'm' },
 	{ id: 'algorithm', head: d.hash, text: (u) => u.algorithm, from: 'm' },
 ])
 </script>
@@ -176,6 +186,7 @@ const columns = computed((): Column<Schemas['DeviceUser']>[] => [
 			{{ d.unloaded(unloaded.name) }}
 			<template v-if="can('admin')" #actions><button type="button" @click="switchPlugin(unloaded.name, true).then(plugins?.refresh)">{{ d.load }}</button></template>
 		</Notice>
+		<Notice v-else-if="isUnused && !plugins" tone="warning">{{ d.unused(plugin) }}</Notice>
 		<Notice v-if="isOpen" tone="warning">
 			{{ d.anonymous }}
 			<template v-if="can('admin')" #actions><button type="button" @click="requireLogin">{{ t.start.actions.anonymous }}</button></template>

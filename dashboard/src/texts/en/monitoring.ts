@@ -123,6 +123,7 @@ export default {
 			refused_login: 'Login rejected',
 			refused_publish: 'Publish denied',
 			refused_subscribe: 'Subscribe denied',
+			subscription_resumed: 'Subscription resumed',
 			dropped: 'Message dropped',
 			session_ended: 'Session ended',
 		},

@@ -68,6 +68,7 @@ export default {
 		mqtt_path: 'WebSocket path',
 		crlfile: 'Revocation list file',
 		fail_if_no_peer_cert: 'Require a client certificate',
+		reuse_sessions: 'Session tickets',
 		peer_cert_as_username: 'Username from the certificate',
 		peer_cert_login: 'Log in by certificate',
 		recbuf: 'Receive buffer',

@@ -88,6 +88,7 @@ export default {
 		denied_about: 'The last login of this client may no longer make this subscription. It still queues messages, and is suspended when the client returns.',
 		kept: (n: string) => `Queued messages that the access rules deny: ${n}.`,
 		kept_on_disk: (n: string) => `Further messages on disk, which have not been checked yet: ${n}.`,
+		kept_withheld: (n: string) => `Further queued messages that a deny rule withholds even if their subscription resumes: ${n}.`,
 		kept_for_now: 'They are delivered if the rules allow them again. They are dropped only if they block an allowed message, or if the queue needs their space.',
 		kept_until: (time: string) => `They block allowed messages. Unless the rules allow them again, they are dropped at ${time}, or when the client next connects.`,
 		suspended: 'Suspended',

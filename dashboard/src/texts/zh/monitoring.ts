@@ -163,6 +163,7 @@ const zh: typeof en = {
 			refused_login: '登录被拒',
 			refused_publish: '发布被拒',
 			refused_subscribe: '订阅被拒',
+			subscription_resumed: '订阅已恢复',
 			dropped: '消息丢弃',
 			session_ended: '会话结束',
 		},

@@ -69,6 +69,7 @@ const zh: typeof en = {
 		mqtt_path: 'WebSocket 路径',
 		crlfile: '证书吊销列表文件',
 		fail_if_no_peer_cert: '要求客户端证书',
+		reuse_sessions: '会话票据',
 		peer_cert_as_username: '从证书获取用户名',
 		peer_cert_login: '凭证书登录',
 		recbuf: '接收缓冲区',

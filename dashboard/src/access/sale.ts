@@ -78,7 +78,7 @@ export async function moveRules(seller: string, stored: Rule[], refresh: () => P
 			unfinished = nodes && { buyer, nodes }
 			await refresh()
 			showWarnings([nodes && g.unfinished_later(nodes.join(', '), plain(buyer)), left && g.stay(count(left), plain(buyer)), ...applied.warnings].filter((text) => typeof text === 'string'))
-			return withPending(applied.cleanup ? `${g.saved} ${g.deleted(describeCounts(applied.cleanup))}` : g.saved, applied)
+			return withPending(applied.cleanup && !nodes ? `${g.saved} ${g.deleted(describeCounts(applied.cleanup))}` : g.saved, applied)
 		},
 	})
 	await nextTick() // the first dialog has to close

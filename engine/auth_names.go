@@ -259,10 +259,13 @@ func (n *missingNameLog) log(c *Conn, now int64) {
 	if !ok {
 		return
 	}
-	o := c.l.options()
+	o, subject := c.l.options(), ""
+	if cert := c.info.PeerCert; cert != nil {
+		subject = clipName(cert.Subject)
+	}
 	c.l.e.log.Error("client refused: peer_cert_as_username is set, but no certificate or password verifies the username",
 		"reason", c.explainMissingName(), "listener", o.Protocol+":"+o.Name, "clientid", c.clientID(), "peer", c.info.Peer,
-		loglimit.Key, suppressed)
+		"subject", subject, loglimit.Key, suppressed)
 }
 
 // refuseMissingCertName refuses and logs a client whose username is not verified.

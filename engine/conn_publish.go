@@ -85,10 +85,11 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 		return c.rejectTopic(b, p)
 	}
 	if !en.isPortable && !c.acceptsTopic(b, z, en) {
-		if z.StrictTopics {
+		// By default, an MQTT 3 publisher stays connected, because it would send the message again, ahead of all its later ones.
+		if z.StrictTopics && p.QoS > 0 && c.version != packet.V5 {
+			c.fireEvent(ClientEvent{Kind: PublishRefused, Code: packet.TopicNameInvalid, Topic: en.topic, Text: unportableTopicText})
 			return c.rejectTopic(b, p)
 		}
-		// An MQTT 3 publisher stays connected, because it would send the message again, ahead of all its later ones.
 		return c.rejectBecause(b, p, packet.TopicNameInvalid, unportableTopicText)
 	}
 	if len(p.Properties) > 0 && !c.acceptsProperties(b, z, p.Properties) {

@@ -69,6 +69,9 @@ func (z *Zone) checkConnectLimits(hs *handshake, clientID string) packet.ReasonC
 		hs.why = "the client has no keep-alive, or a longer one than the zone's max_keepalive"
 		return packet.ClientIdentifierNotValid // MQTT 3.x has no better code
 	}
+	if w := hs.connect.Will; w != nil && z.StrictTopics && checkWillTexts(w).Failed() {
+		hs.why = unportableWillText
+	}
 	return z.checkWill(hs.connect.Will)
 }
 

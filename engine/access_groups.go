@@ -119,8 +119,8 @@ func (x *subject) findGroupGrants(u *sub) (granted, possible Parts) {
 	return granted, possible
 }
 
-// reviewGroupGrants follows the other review of u, whose finding is f. If the session is offline, it takes the group grants that have
-// ended, as far as nothing else allows them.
+// reviewGroupGrants follows the other review of u, whose finding is f. That one takes nothing from an offline session, or while the engine
+// lacks rules. In those cases, this one takes the group grants that have ended, as far as nothing else allows them.
 func (p *plan) reviewGroupGrants(u *subReview, f finding) {
 	if u.to == subSuspended || !p.s.e.revocation.followsGroups.Load() {
 		return
@@ -135,14 +135,15 @@ func (p *plan) reviewGroupGrants(u *subReview, f finding) {
 	}
 	// The grants stay recorded until it is known what becomes of them. A source that fails cannot keep a group's right alive.
 	awaitsAnswer := !f.allowed && f.missing && f.question != nil
-	if p.conn == nil && awaitsAnswer {
+	takes := p.conn == nil || p.s.e.lacksRules()
+	if takes && awaitsAnswer {
 		p.follow(f)
 	}
 	kept, ended := granted.List(), []string(nil)
 	for filter := range before.All() {
 		switch {
 		case granted.Covers(filter):
-		case p.conn != nil || awaitsAnswer || possible.Covers(filter):
+		case !takes || awaitsAnswer || possible.Covers(filter):
 			kept = append(kept, filter)
 		default:
 			ended = append(ended, filter)

@@ -107,7 +107,7 @@ type subReview struct {
 	assigned, isAllowed bool // as in sub
 	toParts             Parts
 	toGroupGrants       Parts
-	// hasLostGroupGrant is for an offline session. endsDeparture means that only the present rules then say what the subscription queues.
+	// endsDeparture means that, after a lost group grant, only the present rules say what the subscription queues offline.
 	hasLostGroupGrant, endsDeparture bool
 }
 
@@ -182,7 +182,7 @@ func (x *subject) plan(why causes, k *check) *plan {
 		if mayKeepMessages {
 			p.newerThan = deniedSince
 		}
-		f := p.decideSub(u.sub)
+		f, wasHolding := p.decideSub(u.sub), p.holds
 		if mayKeepMessages {
 			p.needConfirmed(f)
 		}
@@ -198,6 +198,9 @@ func (x *subject) plan(why causes, k *check) *plan {
 			p.reviewActive(u, f)
 		}
 		p.reviewGroupGrants(u, f)
+		if hasOnlyAllowed := u.to == subSuspended || f.isFinal() && f.parts != "" && u.toParts == f.parts; u.hasLostGroupGrant && hasOnlyAllowed {
+			p.holds = wasHolding
+		}
 		p.hasActive = p.hasActive || u.to != subSuspended
 	}
 	if x.conn != nil && p.mayHaveUngranted {

@@ -23,14 +23,20 @@ func TestEveryStateEndsAWithdrawnRight(t *testing.T) {
 	n, err := Start(t.Context(), Options{Settings: testkit.NodeSettings(values), Output: t.Output()})
 	testkit.Must(t, err)
 	defer n.Close(context.Background())
-	change := func(t *testing.T, item string) {
+	call := func(t *testing.T, method, path, item string) {
 		t.Helper()
-		w, r := httptest.NewRecorder(), httptest.NewRequest("PATCH", "http://localhost/api/lacewing/v1/acl/groups", strings.NewReader(`{"items": [{"name": "g", `+item+`}]}`))
+		w, r := httptest.NewRecorder(), httptest.NewRequest(method, "http://localhost/api/lacewing/v1/acl/"+path, strings.NewReader(`{"items": [{`+item+`}]}`))
 		if n.httpHandler(impl.Control).ServeHTTP(w, r); w.Code != 200 || !strings.Contains(w.Body.String(), `"pending_nodes":[]`) {
 			t.Fatalf("got %d and %s", w.Code, w.Body)
 		}
 	}
-	change(t, `"rules": [{"permission": "allow", "action": "subscribe", "topic": "t"}], "add_members": [{"username": "ann"}, {"username": "bob"}]`)
+	rulesFor := func(name string) string {
+		return `"rules": [{"permission": "allow", "action": "subscribe", "topic": "` + name + `"}]`
+	}
+	changeGroup := func(t *testing.T, change string) { call(t, "PATCH", "groups", `"name": "g", `+change) }
+	changeList := func(t *testing.T, name string) { call(t, "PUT", "users", `"username": "eve", `+rulesFor(name)) }
+	changeGroup(t, rulesFor("t")+`, "add_members": [{"username": "ann"}, {"username": "bob"}]`)
+	changeList(t, "t")
 	connect := func(name string) *testclient.Client {
 		for _, l := range n.Listening() {
 			if strings.HasPrefix(l.Name, "mqtt:tcp") {
@@ -43,7 +49,7 @@ func TestEveryStateEndsAWithdrawnRight(t *testing.T) {
 		}
 		panic("the node has no TCP listener")
 	}
-	ann, bob := connect("ann"), connect("bob")
+	ann, bob, eve := connect("ann"), connect("bob"), connect("eve")
 	publish := func(t *testing.T, payload string) {
 		_, err := n.engine.Publish(&engine.Message{Topic: "t", Payload: []byte(payload), QoS: 1})
 		testkit.Must(t, err)
@@ -54,29 +60,33 @@ func TestEveryStateEndsAWithdrawnRight(t *testing.T) {
 			t.Fatalf("got %q and %v, want %q", m.Payload, err, payload)
 		}
 	}
-	isHeld := func() bool {
-		s, _ := n.engine.Session("ann")
-		return s.AwaitsAccess
+	describe := func(id string) string {
+		s, _ := n.engine.Session(id)
+		return fmt.Sprintf("held %t, suspended %t", s.AwaitsAccess, n.engine.SubscriptionsOf(id)[0].Suspended)
 	}
-	// A node that cannot judge holds the deliveries, and the others suspend the subscription.
+	// A node that cannot judge holds the deliveries that a list denies. It always suspends what a group no longer allows.
 	withdraw := func(t *testing.T, holds, expires bool) {
+		const suspended = "held false, suspended true"
 		if expires {
-			change(t, fmt.Sprintf(`"add_members": [{"username": "ann", "until": %q}]`, time.Now().Add(2*time.Second).Format(time.RFC3339)))
-			testkit.Eventually(t, "the expiry", isHeld)
+			changeGroup(t, fmt.Sprintf(`"add_members": [{"username": "ann", "until": %q}]`, time.Now().Add(5*time.Second).Format(time.RFC3339)))
+			testkit.Eventually(t, "the expiry", func() bool { return describe("ann") == suspended })
 		} else {
-			change(t, `"remove_members": ["ann"]`)
+			changeGroup(t, `"remove_members": ["ann"]`)
 		}
+		changeList(t, "other")
 		publish(t, "denied")
 		want(t, bob, "denied")
-		if isSuspended := n.engine.SubscriptionsOf("ann")[0].Suspended; isHeld() != holds || isSuspended == holds {
-			t.Fatalf("got held %t and suspended %t, want held %t", isHeld(), isSuspended, holds)
+		if describe("ann") != suspended || describe("eve") != fmt.Sprintf("held %t, suspended %t", holds, !holds) {
+			t.Fatalf("the member is %s, and the user of the list is %s; want that one held: %t", describe("ann"), describe("eve"), holds)
 		}
-		change(t, `"add_members": [{"username": "ann"}]`)
+		changeGroup(t, `"add_members": [{"username": "ann"}]`)
+		changeList(t, "t")
 		publish(t, "allowed")
 		if want(t, bob, "allowed"); holds {
-			want(t, ann, "denied")
+			want(t, eve, "denied")
 		}
 		want(t, ann, "allowed")
+		want(t, eve, "allowed")
 	}
 	for c := range gate.Condition(len(gate.Facts{})) {
 		if c == gate.Outside || c == gate.Expected || c == gate.Refused { // these disconnect their clients

@@ -5416,6 +5416,7 @@ components:
       properties:
         cleanup: {$ref: '#/components/schemas/SaleCleanupResult'}
         retained_left: {type: integer, description: 'Number of retained messages that stay below the topics of the moved rules, counted up to 10,000. Absent if there are none.', x-go-type-skip-optional-pointer: true}
+        retained_filters: {type: array, items: {type: string}, description: 'The full filters of the moved rules that have those messages, for a later deletion.', x-go-type-skip-optional-pointer: true}
         changed_at: {type: string, format: date-time, description: 'The `before` for a later deletion. Present only with `cleanup` or `retained_left`.'}
         pending_nodes: {$ref: '#/components/schemas/PendingNodes'}
         warnings: {type: array, items: {type: string}}

@@ -3,7 +3,6 @@ package ctl
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -82,11 +81,7 @@ func (s *session) reportGroups(cmd *cobra.Command, p groupPlan, a lacewing.Group
 	}
 	buyer := p.changes[len(p.changes)-1]
 	if a.RetainedLeft > 0 {
-		var left lacewing.SaleCleanup
-		for _, r := range buyer.AddRules {
-			left.Retained = append(left.Retained, strings.TrimPrefix(r.Topic, "eq "))
-		}
-		left.Retained = slices.Compact(left.Retained)
+		left := lacewing.SaleCleanup{Retained: a.RetainedFilters}
 		note(cmd, "warning: the moved topics still have %s, which the new owner can get; to delete them, run: %s",
 			count(a.RetainedLeft, "retained message"), formatCleanup(buyer.Name, *a.ChangedAt, left))
 	}

@@ -381,3 +381,19 @@ func TestPagesOfGrantsMakeUpTheWholeList(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceAfterASale(t *testing.T) {
+	t.Parallel()
+	b := nodetest.Start(t)
+	run(t, b, "acme", "tenants", "add", "acme")
+	run(t, b, "acme:sn1", "users", "add", "acme:sn1", "secret")
+	nodetest.Dial(t, b.Address(), login("pump", "acme:sn1", "secret")).Retain("hp/1/state", "x")
+	run(t, b, "stored 2 rules", "acl", "group", "set", "acme:seller", "allow subscribe hp/1/state", "allow subscribe $replay/+/hp/1/state")
+	run(t, b, "stored 0 rules", "acl", "group", "set", "acme:buyer")
+	got := ctlOutput(t, b, "acl", "group", "move", "acme:seller", "acme:buyer", "hp/1/#", "--end-sessions", "sn1")
+	for _, want := range []string{"--delete-retained '$tenant/acme/hp/1/state'", `keeps the rule "allow subscribe $replay/`, `names user "sn1"`} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

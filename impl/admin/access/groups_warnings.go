@@ -7,6 +7,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -39,6 +40,7 @@ func (s Groups) describeSurprises(before accesslist.Chain, after raftstore.View,
 				warn(warning)
 			}
 		}
+		warn(describeKeptReplay(after.Group(c.Name), moved[c.Name]))
 		for _, username := range c.RemoveMembers {
 			if _, wasMember := findMembership(before, c.Name, username); !wasMember {
 				warn(fmt.Sprintf("user %.100q was not a member of %s", username, accesslist.DescribeGroup(c.Name)))
@@ -69,6 +71,21 @@ func (s Groups) describeSurprises(before accesslist.Chain, after raftstore.View,
 		return append(warnings, fmt.Sprintf("%s is allow, so %s may use every topic that no rule denies, with or without a group", config.NoMatchKey, who))
 	}
 	return append(warnings, "joining confines "+who+": what no rule allows is denied from now on, also after the membership ends")
+}
+
+// describeKeptReplay describes a rule for the history of moved topics that stays in g, which may be nil. Otherwise it returns "". Such a
+// rule does not move by itself, because it would give the buyer the seller's history.
+func describeKeptReplay(g *raftstore.Group, moved []raftstore.AccessRule) string {
+	if g == nil {
+		return ""
+	}
+	for _, r := range g.Rules {
+		_, filter, isReplay := topic.CutReplay(r.Topic)
+		if isReplay && filter != "" && slices.ContainsFunc(moved, func(m raftstore.AccessRule) bool { return topic.Covers(m.Topic, filter) }) {
+			return fmt.Sprintf("%s keeps the rule %.200q, with which a member of both groups can replay the moved topics; remove it", accesslist.DescribeGroup(g.Name), r)
+		}
+	}
+	return ""
 }
 
 // describeUsers names the first of at least one username, and counts the others.

@@ -105,7 +105,7 @@ func (x sale) changedAt() time.Time {
 		return *x.cleanup.Before
 	}
 	at := time.Now().UTC()
-	x.eachRetained(x.filtersToDelete(), func(m *engine.Message) bool {
+	x.eachRetained(x.filtersToDelete(), func(_ string, m *engine.Message) bool {
 		if m.At.After(at) {
 			at = m.At.UTC()
 		}
@@ -122,11 +122,11 @@ func (x sale) filtersToDelete() []string {
 }
 
 // eachRetained calls visit once for each retained message that one of the filters matches, until it returns false.
-func (x sale) eachRetained(filters []string, visit func(*engine.Message) bool) {
+func (x sale) eachRetained(filters []string, visit func(filter string, m *engine.Message) bool) {
 	isSeen := map[*engine.Message]bool{}
 	for _, filter := range filters {
 		for m := range x.cluster.Engine.RetainedMatching(filter, "") {
-			if !isSeen[m] && !visit(m) {
+			if !isSeen[m] && !visit(filter, m) {
 				return
 			}
 			isSeen[m] = true
@@ -134,22 +134,40 @@ func (x sale) eachRetained(filters []string, visit func(*engine.Message) bool) {
 	}
 }
 
-// countLeft returns the number of retained messages from before at that are below the moved rules, and that the cleanup does not name.
-func (x sale) countLeft(at time.Time) (n int) {
+// findLeft returns the number of retained messages from before at that are below the moved rules, and that the cleanup does not name. It
+// also returns the filters of those rules.
+func (x sale) findLeft(at time.Time) (n int, filters []string) {
 	deleted := engine.NewParts(slices.Clone(x.filtersToDelete()))
-	x.eachRetained(x.moved.List(), func(m *engine.Message) bool {
+	x.eachRetained(x.moved.List(), func(filter string, m *engine.Message) bool {
 		if !m.At.After(at) && !deleted.Includes(m.Topic) {
-			n++
+			n, filters = n+1, append(filters, filter)
 		}
 		return n < maxRetainedLeft
 	})
-	return n
+	return n, slices.Compact(filters)
+}
+
+// describeUnknownDevices returns a warning about the users of the cleanup that cannot log in, or nil.
+func (x sale) describeUnknownDevices() []string {
+	if x.cleanup == nil || !x.hasOnlyBuiltInLogins() {
+		return nil
+	}
+	view, file := x.cluster.Store.View(), x.enforcer.PasswordFile()
+	unknown := slices.DeleteFunc(slices.Clone(x.cleanup.DeviceUsers), func(name string) bool {
+		_, isUser := view.Credential(string(ByUsername), name)
+		return isUser || file.has(name)
+	})
+	if len(unknown) == 0 {
+		return nil
+	}
+	return []string{"the cleanup names " + describeUsers(unknown) + ", for which there is no device user; check the spelling, or the device keeps its session"}
 }
 
 // finish follows the confirmed change of the groups, and adds its results to out.
 func (x sale) finish(ctx context.Context, out *api.GroupsApplied) {
 	at := x.changedAt()
-	if out.RetainedLeft = x.countLeft(at); out.RetainedLeft > 0 || x.cleanup != nil {
+	out.Warnings = append(out.Warnings, x.describeUnknownDevices()...)
+	if out.RetainedLeft, out.RetainedFilters = x.findLeft(at); out.RetainedLeft > 0 || x.cleanup != nil {
 		out.ChangedAt = &at
 	}
 	if x.cleanup == nil {
@@ -170,11 +188,12 @@ func (x sale) finish(ctx context.Context, out *api.GroupsApplied) {
 // preview is finish for a dry run.
 func (x sale) preview(ctx context.Context, out *api.AccessDryRun) {
 	at := x.changedAt()
-	if out.RetainedLeft = x.countLeft(at); x.cleanup == nil {
+	out.Warnings = append(out.Warnings, x.describeUnknownDevices()...)
+	if out.RetainedLeft, _ = x.findLeft(at); x.cleanup == nil {
 		return
 	}
 	out.Cleanup = x.endSessions(ctx, true)
-	x.eachRetained(x.cleanup.Retained, func(m *engine.Message) bool {
+	x.eachRetained(x.cleanup.Retained, func(_ string, m *engine.Message) bool {
 		if !m.At.After(at) {
 			out.Cleanup.Retained++
 		}

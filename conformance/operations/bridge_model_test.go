@@ -37,6 +37,33 @@ func TestBridgeModel(t *testing.T) {
 	}
 }
 
+// TestBridgeModelWithRestoredHub lets the hub return with an older backup, so that it reuses the identifiers of open handshakes.
+// That costs only the retained values that the backup lacks.
+func TestBridgeModelWithRestoredHub(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		w := startBridgeWorld(t, 0)
+		hub, backup := w.hub.nodes[0], filepath.Join(t.TempDir(), "backup")
+		commands := slices.Repeat([]bridgeMessage{{topic: "down/data", qos: 2}}, 5)
+		hub.MustCtl("backup", "--full", backup)
+		w.publishBoth()
+		w.settle(2 * time.Second)
+		w.cutDirections(true, false)
+		w.publishOn(w.hub, hub, commands...)
+		time.Sleep(time.Second)
+		w.cutDirections(true, true)
+		w.hub.disconnect()
+		w.cl.Kill(hub)
+		hub.Machine.Wipe()
+		w.start(w.hub, hub)
+		hub.MustCtl("restore", "--replace", backup)
+		w.excuseAll(func(m *bridgeMessage) { m.mayBeLost = m.retain })
+		w.hub.subscribe("up/#")
+		w.publishOn(w.hub, hub, slices.Repeat(commands, 4)...)
+		w.heal()
+		w.settle(10 * time.Second)
+	})
+}
+
 // A bridgeWorld is a site and a hub with their clients.
 type bridgeWorld struct {
 	*bridgeLedger

@@ -3,6 +3,7 @@ package bridge
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -36,9 +37,12 @@ func splitAddresses(list string) (all []string) {
 	for part := range strings.SplitSeq(list, ",") {
 		if n := len(all); n > 0 && urlWithPath().MatchString(all[n-1]) && !nextAddress().MatchString(part) {
 			all[n-1] += "," + part
-		} else {
-			all = append(all, strings.TrimSpace(part))
+		} else if part = strings.TrimSpace(part); part != "" {
+			all = append(all, part)
 		}
+	}
+	if len(all) == 0 {
+		return []string{""}
 	}
 	return all
 }
@@ -100,7 +104,9 @@ func (r *round) fail(a attempt, err error, hasDialed bool) error {
 	if r.telling == nil || rankFailure(err) >= rankFailure(r.telling) {
 		r.telling = err
 	}
-	if next, retry := a.concede(err); retry && hasDialed {
+	netErr, ok := errors.AsType[net.Error](err)
+	skips := ok && netErr.Timeout() && r.index+1 < len(a.targets) // each concession would cost another timeout
+	if next, retry := a.concede(err); retry && hasDialed && !skips {
 		r.conceded = next
 		return nil
 	}

@@ -29,7 +29,8 @@ type session struct {
 	subscribed  map[string]int // confirmed filters, with the requested QoS or the constant unsubscribed
 	echoes      echoes
 	duplicates  duplicateFilter
-	unpublished map[uint16]bool // incoming QoS 2 messages that were not published locally, until their PUBREL
+	unpublished map[uint16]bool   // incoming QoS 2 messages that were not published locally, until their PUBREL
+	contents    map[uint16]uint64 // the hashes of the incoming QoS 2 messages, until their PUBREL
 }
 
 // client keeps a bridge connected to its remote broker, and reconnects with exponential backoff.
@@ -247,7 +248,6 @@ func (c *client) connect(ctx context.Context) error {
 	if !ack.SessionPresent || a.resendRetained || r.renewing || r.record.NeedsRetained {
 		c.session.subscribed = nil
 	}
-	r.doubtsSession = r.resumed && c.session.subscribed == nil && !r.adopted && c.outbox.Info().Releases > 0
 	if !unwatch() {
 		return nil
 	}

@@ -151,7 +151,7 @@ func (p *plugin) parseRequest(bridge string, values map[string]string) (*setting
 	case current.address == "" && (masked || strings.Contains(values["address"], config.Stars)):
 		return nil, nil, fmt.Errorf("%w: a new bridge has no stored secret, so enter the secret in place of %s", plugins.ErrBadConfig, config.Stars)
 	case masked, !same && strings.Contains(values["address"], config.Stars): // a secret must not be sent to another server
-		return nil, nil, fmt.Errorf("%w: the address has changed, so enter the secret again in place of %s", plugins.ErrBadConfig, config.Stars)
+		return nil, nil, fmt.Errorf("%w: the address has changed, so enter the secret again (the password, or the query of the URL); a stored secret is not sent to another address", plugins.ErrBadConfig)
 	}
 	s, stored, err := parseSettings(p.config.Load(), bridge, values)
 	if err != nil {

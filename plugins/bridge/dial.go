@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/gorilla/websocket"
@@ -60,7 +61,13 @@ func (s *settings) endpoint(address string) (u *url.URL, secure bool, err error)
 	_, tlsScheme, isTCP := mqttclient.Endpoint(u)
 	isWebSocket := u.Hostname() != "" && (u.Scheme == "ws" || u.Scheme == "wss")
 	if u.User != nil || !isTCP && !isWebSocket {
+		if strings.ContainsAny(address, " \t") {
+			return nil, false, fmt.Errorf("%s.address contains a space; separate several addresses with commas", s.key)
+		}
 		return nil, false, fmt.Errorf("%s.address must be HOST:PORT, or an mqtt, mqtts, ws or wss URL without a username", s.key)
+	}
+	if _, err := strconv.ParseUint(cmp.Or(u.Port(), "0"), 10, 16); err != nil {
+		return nil, false, fmt.Errorf("%s.address has a port above 65535", s.key)
 	}
 	return u, secure || tlsScheme || u.Scheme == "wss", nil
 }

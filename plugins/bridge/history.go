@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
@@ -216,28 +215,4 @@ func (r *relay) saveProgress(ctx context.Context) {
 	if err := r.saveRecord(ctx); err != nil {
 		r.log.Debug("bridge session record write failed", "err", err)
 	}
-}
-
-// resumeWait is how long a resumed session may take to continue its open handshakes.
-const resumeWait = 10 * time.Second
-
-// confirmSession ends the doubt whether the remote session is the one whose handshakes the outbox has.
-func (r *relay) confirmSession() {
-	if r.doubtsSession {
-		r.doubtsSession = false
-		r.subscribe()
-	}
-}
-
-// watchSession concludes that a session that does not continue its handshakes was created by a CONNECT whose answer was lost. Its
-// first messages could otherwise be taken for duplicates.
-func (r *relay) watchSession(ctx context.Context) error {
-	if !r.doubtsSession || !r.isSilentAfter(r.began, resumeWait) {
-		return nil
-	}
-	if err := r.forgetReleases(ctx); err != nil {
-		return err
-	}
-	r.confirmSession()
-	return nil
 }

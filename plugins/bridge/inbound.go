@@ -28,6 +28,9 @@ func (r *relay) receive(p *packet.Publish) error {
 	r.checkEcho(p)
 	r.receivedAt = r.now
 	r.replays.remoteBacklog = r.replays.remoteBacklog || r.replays.until.IsZero()
+	if p.QoS == 2 && !r.adopted {
+		r.checkReuse(p)
+	}
 	switch rejection := r.env.Engine.CheckContent(name, p); {
 	case r.session.duplicates.isDuplicate(p), p.QoS == 2 && r.session.unpublished[p.PacketID]:
 	case isExpiredRepeat(p):
@@ -104,6 +107,9 @@ func (r *relay) handleLocalAck(a *packet.Ack) error {
 	switch {
 	case a.Kind == packet.TypePubrel && r.limits.qos < 2: // a handshake from before max_qos was lowered
 		r.ackOutbox(packet.TypePubcomp, a.PacketID)
+	case a.Kind == packet.TypePubcomp && r.abandoned[a.PacketID]:
+		delete(r.abandoned, a.PacketID)
+		r.completing--
 	case a.Kind == packet.TypePubrel || a.Kind == packet.TypePubcomp:
 		if a.Kind == packet.TypePubrel && !code.Failed() { // its timeout starts when it is sent
 			r.releasing[a.PacketID] = r.now

@@ -252,7 +252,8 @@ func (r *relay) handleRemoteAck(a *packet.Ack) error {
 		delete(r.session.unpublished, id)
 		r.session.duplicates.release(id)
 		r.completing++
-		r.confirmSession()
+		delete(r.session.contents, id)
+		r.confirmHandshake(id)
 	case packet.TypePubcomp:
 		delete(r.releasing, id)
 		r.lastAck = r.now

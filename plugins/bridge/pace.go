@@ -145,7 +145,7 @@ func (c *client) setOverQuota(why error) {
 // have waited for their time, so those are saved for the next connection. stopping means that there will be none.
 func (r *relay) detach(stopping bool) {
 	defer r.local.Close()
-	if r.settings.interval == 0 && r.pace.window == 0 && !r.isReleasing() && !r.doubtsSession {
+	if r.settings.interval == 0 && r.pace.window == 0 && !r.isReleasing() {
 		return
 	}
 	open := r.countOpen()

@@ -39,8 +39,6 @@ type relay struct {
 	book       sessionBook // as it was before this connection
 	record     sessionRecord
 	restoredAt time.Time // of the last restore, if any
-	// doubtsSession means that the outbox has incoming handshakes, and the remote session has yet to show that it knows them.
-	doubtsSession bool
 
 	aliases        aliases
 	echoCheck      echoCheck
@@ -57,6 +55,7 @@ type relay struct {
 	outboundState
 	subscriptionState
 	releaseState
+	handshakeState
 	replays replays
 
 	began, now, lastActivity, lastPing, lastWrite time.Time
@@ -100,6 +99,7 @@ func (r *relay) run(ctx context.Context) (err error) {
 	if r.local, err = outbox.Attach(ctx, r.outbox, r.window); err != nil {
 		return err
 	}
+	r.findOpenHandshakes()
 	r.waiting, r.unsent = r.unsent, nil
 	for _, m := range r.waiting {
 		r.waitingBytes += m.size()
@@ -207,7 +207,7 @@ func (r *relay) sendDisconnect(in <-chan []packet.Packet, out chan<- []byte, fai
 // readOutbox moves packets from the outbox to the output buffer until that is full. It pauses for a subscription
 // request, so that the bridge can tell which of the two makes a broker disconnect.
 func (r *relay) readOutbox() (err error) {
-	if r.doubtsSession || r.requested != nil && !r.mayPassRequest() {
+	if r.requested != nil && !r.mayPassRequest() {
 		return r.flush()
 	}
 	if err := r.adjustWindow(); err != nil {
@@ -271,10 +271,8 @@ func (r *relay) handleRemote(ctx context.Context, p packet.Packet) error {
 	}
 	switch p := p.(type) {
 	case *packet.Publish:
-		defer r.confirmSession()
 		return r.receive(p)
 	case oversized:
-		r.confirmSession()
 		r.queue.Drop(1, errors.New("a message from the remote broker is larger than mqtt.max_packet_size"))
 		r.ackUnpublished(p.Publish)
 	case *packet.Ack:
@@ -338,7 +336,8 @@ func (r *relay) tick(ctx context.Context) error {
 		r.outbox.ForgetReleases()
 	}
 	r.watchFetch(ctx)
-	return errors.Join(r.watchSession(ctx), r.watchRelease(ctx), r.checkAckTimeout())
+	r.watchHandshakes()
+	return errors.Join(r.watchRelease(ctx), r.checkAckTimeout())
 }
 
 // isSilentAfter reports whether the remote broker has answered a ping that was sent more than wait after the given time, so that

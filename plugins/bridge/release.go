@@ -13,7 +13,7 @@ import (
 // broker would treat a new message that reuses an unreleased identifier as a duplicate, and drop it [MQTT-4.3.3-10].
 
 const (
-	releaseBatch = 512  // PUBREL packets sent before waiting for the remote broker
+	releaseBatch = 2048 // PUBREL packets sent before waiting for the remote broker; they fill maxDuplexOutput
 	releaseSaved = 8192 // identifiers after which the progress is persisted
 	// maxReleaseFailures is how many connections in a row must end without an answer before the remote broker counts as rejecting
 	// the release. The network can end a connection too.
@@ -40,6 +40,9 @@ func (r *relay) sendReleases() {
 	if r.batchEnd != 0 || r.requested != nil {
 		return
 	}
+	if !r.hasFreed {
+		r.log.Info("bridge is releasing old packet identifiers", "remaining", r.record.Unreleased, "consequence", "outgoing messages wait")
+	}
 	r.batchEnd, r.releasedAt = r.lastReleased()+min(releaseBatch, r.record.Unreleased), r.now
 	for id := r.lastReleased(); id < r.batchEnd; id++ {
 		r.toRemote = packet.AppendAck(r.toRemote, r.remote.Version(), packet.TypePubrel, id+1, packet.Success)
@@ -61,6 +64,7 @@ func (r *relay) noteReleased(ctx context.Context, id uint16) error {
 	}
 	r.batchEnd = 0
 	if r.record.Unreleased == 0 { // a second release, after new messages, would let them arrive twice
+		r.log.Info("bridge has released old packet identifiers")
 		return r.saveRecord(ctx)
 	}
 	if r.record.Unreleased%releaseSaved < releaseBatch {

@@ -104,7 +104,7 @@ func (r *relay) keepsLocalValue(name string) bool {
 
 // watchFetch records that the retained messages of an inherited session have arrived. Until then, each connection asks for them.
 func (r *relay) watchFetch(ctx context.Context) {
-	if !r.record.NeedsRetained || r.adopted || r.doubtsSession || r.requested != nil {
+	if !r.record.NeedsRetained || r.adopted || r.requested != nil {
 		return
 	}
 	subscribedAt := r.replays.until.Add(-replayWindow)

@@ -62,13 +62,13 @@ func TestInterruptedReleaseContinues(t *testing.T) {
 	wantRetainHandling(t, far, true)
 	far.MustSend(bridgetest.Message("down", "queued", 0, 0))
 	here.want("down", 0, "queued")
-	answerReleases(t, far, 1, 1024)
+	answerReleases(t, far, 1, 4096)
 	nextButPing[*packet.Ack](t, far)
 	far.Close()
 
 	far.Accept(packet.V5, present)
 	wantRetainHandling(t, far, true)
-	answerReleases(t, far, 1025, math.MaxUint16)
+	answerReleases(t, far, 4097, math.MaxUint16)
 	nextButPing[*packet.Publish](t, far)
 	far.Close()
 
@@ -88,7 +88,7 @@ func TestBrokerWithoutTheRelease(t *testing.T) {
 			far.Close()
 		}
 		far.Accept(packet.V311, present)
-		for id := uint16(1); !closes && id <= 512; id++ {
+		for id := uint16(1); !closes && id <= 2048; id++ {
 			far.WantAck(packet.TypePubrel, id)
 		}
 		if !closes {
@@ -147,9 +147,11 @@ func TestSeveralAddresses(t *testing.T) {
 		}
 		second.Ack(packet.TypePubrec, id)
 		second.WantAck(packet.TypePubrel, id)
-		second.MustSend(bridgetest.Message("down", "b", 2, 7), bridgetest.Message("down", "c", 2, 8))
+		repeated := bridgetest.Message("down", "a", 2, 7)
+		repeated.Dup = true
+		second.MustSend(repeated, bridgetest.Message("down", "c", 2, 8))
 		if !isShared { // otherwise the identifier makes it a duplicate
-			here.want("down", 2, "b")
+			here.want("down", 2, "a")
 		}
 		here.want("down", 2, "c")
 		if got := b.row().Address; got != second.Address {
@@ -167,6 +169,51 @@ func TestSeveralAddresses(t *testing.T) {
 		wantRetainHandling(t, first, false)
 		for bridgetest.Next[*packet.Ack](first).PacketID < 512 { // a handshake may have ended at the other address
 		}
+	}
+}
+
+func TestReusedIncomingIdentifier(t *testing.T) {
+	for name, c := range map[string]struct {
+		payload                  string
+		dup, losesConnack, isNew bool
+	}{
+		"repetition":                {payload: "old", dup: true},
+		"repetition without DUP":    {payload: "old"},
+		"new message":               {payload: "new", isNew: true},
+		"repetition of a new one":   {payload: "new", dup: true, isNew: true},
+		"same content, new session": {payload: "old", losesConnack: true, isNew: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			far := bridgetest.NewRemote(t)
+			b := start(t, bridgetest.Settings(far.Address, "proto_ver=mqttv5", "subscription.1.topic=down")...)
+			here := b.connect("down")
+			far.Accept(packet.V5, packet.Connack{})
+			far.Grant(2)
+			far.MustSend(bridgetest.Message("down", "old", 2, 7))
+			far.WantAck(packet.TypePubrec, 7)
+			here.want("down", 2, "old")
+			far.Close()
+			if c.losesConnack {
+				far.Greet(packet.V5)
+				far.Close()
+			}
+			far.Accept(packet.V5, present)
+			if c.losesConnack {
+				far.Grant(2) // and no ping before it
+			}
+			m := bridgetest.Message("down", c.payload, 2, 7)
+			m.Dup = c.dup
+			far.MustSend(m, bridgetest.Message("down", "last", 2, 8))
+			far.WantAck(packet.TypePubrec, 7)
+			far.WantAck(packet.TypePubrec, 8)
+			far.Ack(packet.TypePubrel, 7)
+			far.WantAck(packet.TypePubcomp, 7)
+			if c.isNew {
+				here.want("down", 2, c.payload)
+			}
+			here.want("down", 2, "last")
+		})
 	}
 }
 

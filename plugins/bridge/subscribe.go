@@ -113,7 +113,7 @@ func (r *relay) mergeCovered(wanted map[string]int) {
 // subscribe sends the next SUBSCRIBE or UNSUBSCRIBE that the plan requires. When none is needed, it marks the bridge as
 // running.
 func (r *relay) subscribe() {
-	if r.requested != nil || r.doubtsSession {
+	if r.requested != nil {
 		return
 	}
 	if r.adopted {

@@ -41,7 +41,7 @@ func (r *relay) sendReleases() {
 		return
 	}
 	if !r.hasFreed {
-		r.log.Info("bridge is releasing old packet identifiers", "remaining", r.record.Unreleased, "consequence", "outgoing messages wait")
+		r.log.Warn("bridge is releasing old packet identifiers", "remaining", r.record.Unreleased, "consequence", "outgoing messages wait")
 	}
 	r.batchEnd, r.releasedAt = r.lastReleased()+min(releaseBatch, r.record.Unreleased), r.now
 	for id := r.lastReleased(); id < r.batchEnd; id++ {
@@ -64,7 +64,7 @@ func (r *relay) noteReleased(ctx context.Context, id uint16) error {
 	}
 	r.batchEnd = 0
 	if r.record.Unreleased == 0 { // a second release, after new messages, would let them arrive twice
-		r.log.Info("bridge has released old packet identifiers")
+		r.log.Warn("bridge has released old packet identifiers")
 		return r.saveRecord(ctx)
 	}
 	if r.record.Unreleased%releaseSaved < releaseBatch {

@@ -34,7 +34,9 @@ func TestMosquittoRejectsOneMessage(t *testing.T) {
 			t.Run(fmt.Sprint(name, " ", int(v)), func(t *testing.T) {
 				t.Parallel()
 				far := startMosquitto(t, c.line)
-				b := startStoppedBridge(t, far.address, v, "ack_timeout=1m")
+				keys := bridge(far.address, fmt.Sprint("proto_ver=mqttv", int(v)), "forwards=t/#", "ack_timeout=1m")
+				b := start(t, append(keys, "zone.external.strict_topics=off")...) // otherwise the node rejects some of the topics itself
+				b.act(api.ActionStop, "")
 				here, there := connect(t, b.Address(), "here"), connect(t, far.address, "there", "t/good")
 				here.Say("t/good", 2, numbers(0, 5)...)
 				here.Say(c.topic, 2, c.payload)

@@ -90,11 +90,24 @@ func (e *Engine) RecheckSubscriptions(ctx context.Context) error {
 // not nil, it may skip other users.
 func (e *Engine) recheckSessions(ctx context.Context, usernames []string, isDue func(*Session) bool) error {
 	var pending []<-chan struct{}
-	e.eachSessionOfUsers(ctx, usernames, func(s *Session) {
-		if isDue(s) && s.recheck() {
+	recheck := func(s *Session) {
+		if ctx.Err() == nil && s.recheck() {
 			pending = append(pending, s.e.revocation.queue.addAwaited(s))
 		}
+	}
+	var offline []*Session // these come last, because a connected client receives what it has lost until its turn
+	e.eachSessionOfUsers(ctx, usernames, func(s *Session) {
+		switch {
+		case !isDue(s):
+		case s.conn.Load() == nil:
+			offline = append(offline, s)
+		default:
+			recheck(s)
+		}
 	})
+	for _, s := range offline {
+		recheck(s)
+	}
 	for _, done := range pending {
 		select {
 		case <-done:

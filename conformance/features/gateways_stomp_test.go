@@ -18,6 +18,7 @@ import (
 func stompNode(t *testing.T, settings ...string) *nodetest.Broker {
 	b := nodetest.Prepare(t, settings...)
 	b.Set("zone.web.allow_anonymous=false", "stomp.default_user.passcode=se:cret", "stomp.listener.ws.proxy_address_header=X-Forwarded-For")
+	b.Set("zone.web.strict_topics=off") // the clients test the escaping of a line feed in a header
 	for _, key := range []string{"stomp.listener", "stomp.listener.ws", "stomp.listener.wss"} {
 		b.Set(key+"=127.0.0.1:0", key+".zone=web")
 	}

@@ -128,7 +128,7 @@ func TestCurveOfTLS12(t *testing.T) {
 }
 
 func TestVariantsKeepTheCAsAndCertificates(t *testing.T) {
-	k, stranger, acme := newKeys(t), newKeys(t), newIssuer(t)
+	k, otherCA, acme := newKeys(t), newKeys(t), newIssuer(t)
 	old, renewed := writeCertificate(t, elliptic.P521(), "old"), writeCertificate(t, elliptic.P521(), "renewed")
 	ready, pending := writeCertificate(t, elliptic.P256(), "on-demand"), filepath.Join(t.TempDir(), "pending.pem")
 	o := transport.TLS{CertFile: old.CertFile, KeyFile: old.KeyFile, CAFile: k.ca, RequireCert: true, MaxRecordSize: 512, ACME: acme}
@@ -137,7 +137,7 @@ func TestVariantsKeepTheCAsAndCertificates(t *testing.T) {
 	}}
 	current, err := o.Config()
 	testkit.Must(t, err)
-	o.CertFile, o.KeyFile, o.CAFile = renewed.CertFile, renewed.KeyFile, stranger.ca
+	o.CertFile, o.KeyFile, o.CAFile = renewed.CertFile, renewed.KeyFile, otherCA.ca
 	server, err := o.RenewKeyPair(current)
 	testkit.Must(t, err)
 	for _, c := range []struct {
@@ -149,7 +149,7 @@ func TestVariantsKeepTheCAsAndCertificates(t *testing.T) {
 		{tls.VersionTLS12, []tls.CurveID{p521, p384, p256}, "renewed"},
 		{tls.VersionTLS12, []tls.CurveID{p256}, "on-demand"},
 	} {
-		for device, isTrusted := range map[*tls.Config]bool{k.withCert: true, stranger.withCert: false} {
+		for device, isTrusted := range map[*tls.Config]bool{k.withCert: true, otherCA.withCert: false} {
 			client := &tls.Config{MaxVersion: c.version, VerifyConnection: func(s tls.ConnectionState) error {
 				return s.PeerCertificates[0].VerifyHostname(c.want)
 			}, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &device.Certificates[0], nil }}
@@ -163,7 +163,7 @@ func TestVariantsKeepTheCAsAndCertificates(t *testing.T) {
 	}
 
 	// The variant with P-384 has the same CAs, and the issued certificate.
-	o.CAFile, o.UseIssued = stranger.ca, true
+	o.CAFile, o.UseIssued = otherCA.ca, true
 	acme.issued.Store(true)
 	server, err = o.RenewKeyPair(server)
 	testkit.Must(t, err)

@@ -86,7 +86,7 @@ func (r *relay) interruptRelease(ctx context.Context, why error) error {
 	switch {
 	case r.record.Unreleased == 0:
 	case r.hasFreed:
-		r.delivered = true // the remote broker works, so the backoff begins anew
+		r.delivered = true // the remote broker works, so the backoff is reset
 		r.saveProgress(context.WithoutCancel(ctx))
 	case r.batchEnd != 0 && ctx.Err() == nil:
 		if r.releaseFailures++; r.releaseFailures >= maxReleaseFailures {

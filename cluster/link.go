@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/rawsocket"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -285,10 +286,5 @@ func (c *linkConn) Close() error {
 	return err
 }
 
-// TCP implements [transport.PlainTCP].
-func (c *linkConn) TCP() *net.TCPConn {
-	if p, ok := c.Conn.(transport.PlainTCP); ok {
-		return p.TCP()
-	}
-	return nil
-}
+// WriteNow implements [rawsocket.ImmediateWriter].
+func (c *linkConn) WriteNow(bufs [][]byte) int { return rawsocket.WriteNow(c.Conn, bufs) }

@@ -8,6 +8,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/rawsocket"
 )
 
 // Limits of the cluster port.
@@ -66,12 +68,6 @@ func (c *conn) Close() error {
 		c.err = c.Conn.Close()
 	})
 	return c.err
-}
-
-// TCP implements PlainTCP of package transport.
-func (c *conn) TCP() *net.TCPConn {
-	tcp, _ := c.Conn.(*net.TCPConn)
-	return tcp
 }
 
 func newMux(socket net.Listener, sockets Sockets, t func() *tls.Config, alias string, cookie []byte, report func(string, error)) *mux {
@@ -146,6 +142,7 @@ func (m *mux) accept() {
 
 // authenticate runs the handshake of an incoming connection and passes it to its handler.
 func (m *mux) authenticate(raw net.Conn) {
+	raw = rawsocket.Wrap(raw)
 	remote, plain := raw.RemoteAddr().String(), raw
 	if m.tls != nil {
 		raw = tls.Server(raw, m.tls())
@@ -210,6 +207,7 @@ func (m *mux) dialVia(ctx context.Context, address string, p Purpose, connect co
 	if err != nil {
 		return nil, Hello{}, err
 	}
+	raw = rawsocket.Wrap(raw)
 	if m.tls != nil {
 		raw = m.clientTLS(raw, m.tls(), address)
 	}

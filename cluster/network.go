@@ -9,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
+	"github.com/lacewing-mqtt/lacewing/internal/rawsocket"
 )
 
 // This file measures the network to each other member, and raises the alarms about it.
@@ -66,7 +67,7 @@ func (c *Cluster) leastRoundTrip(id string) time.Duration {
 	return time.Duration(c.mux.trafficOf(id).leastRoundTrip.Load())
 }
 
-// countToward has c count its bytes from now on. The engine counts those of a link, because it may use the socket directly.
+// countToward has c count its bytes from now on. The engine counts those of a link.
 func (c *conn) countToward(id string, purpose Purpose) {
 	if purpose != Link {
 		c.traffic = c.m.trafficOf(id)
@@ -89,6 +90,15 @@ func (c *conn) Write(p []byte) (int, error) {
 		c.traffic.sent.Add(int64(n))
 	}
 	return n, err
+}
+
+// WriteNow implements [rawsocket.ImmediateWriter]. With TLS, it writes nothing.
+func (c *conn) WriteNow(bufs [][]byte) int {
+	n := rawsocket.WriteNow(c.Conn, bufs)
+	if c.traffic != nil {
+		c.traffic.sent.Add(int64(n))
+	}
+	return n
 }
 
 // sampleNetwork updates the rates and the queue ages, at most about once per heartbeat interval.

@@ -15,6 +15,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/rawsocket"
 )
 
 const (
@@ -23,6 +24,8 @@ const (
 	maxQueued = 2 * maxInflight
 	// bufferSize is the size of a connection's reads and writes, and the size up to which its buffers are reused.
 	bufferSize = 256 << 10
+	// maxImmediateSize limits a write that holds the group's lock.
+	maxImmediateSize = 16 << 10
 )
 
 // peer is another node, as one group sees it. The group's lock guards it.
@@ -66,6 +69,8 @@ type link struct {
 	cancel context.CancelFunc // closes it
 	wake   chan struct{}      // wakes the writer
 	moved  atomic.Bool        // data has arrived since the last tick, or a large write has made progress
+
+	isWriting atomic.Bool // the writer has taken frames, and has not written them all; set under the group's lock
 
 	// The group's lock guards the fields below.
 	queue    sendQueue
@@ -171,6 +176,20 @@ func (g *group) send(m *pb.Message) {
 	}
 	if l != nil {
 		l.queue.addMessage(flags, m)
+		l.flush()
+	}
+}
+
+// flush writes a short queue at once, which saves a switch of goroutines, and leaves any rest to the writer. It never blocks, and never
+// passes the frames that the writer has taken.
+func (l *link) flush() {
+	q := &l.queue
+	if !l.isWriting.Load() && len(q.parts) == 0 && q.size() <= maxImmediateSize {
+		if n := rawsocket.WriteNow(l.conn, [][]byte{q.tail}); n > 0 {
+			q.tail = slices.Delete(q.tail, 0, n)
+		}
+	}
+	if q.size() > 0 {
 		l.wakeWriter()
 	}
 }
@@ -424,11 +443,13 @@ func (g *group) write(ctx context.Context, l *link) {
 		}
 		g.mu.Lock()
 		q, l.queue = l.queue, q
+		l.isWriting.Store(true)
 		g.mu.Unlock()
 		if l.writeQueue(&q) != nil {
 			l.cancel()
 			return
 		}
+		l.isWriting.Store(false)
 		q.reset()
 	}
 }

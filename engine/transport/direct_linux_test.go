@@ -8,12 +8,9 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/rawsocket"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
-
-type plainConn struct{ *net.TCPConn }
-
-func (c plainConn) TCP() *net.TCPConn { return c.TCPConn }
 
 // signals is an Endpoint that reports the calls of its driver.
 type signals struct {
@@ -61,11 +58,11 @@ func TestDirectConnEchoes(t *testing.T) {
 	defer d.Close(t.Context())
 	end := &signals{writable: make(chan struct{}, 1), closed: make(chan error, 1)}
 	var out *stream
-	testkit.Must(t, d.Carry(plainConn{near.(*net.TCPConn)}, nil, engine.ConnInfo{}, func(_ engine.ConnInfo, t engine.Transport) (Endpoint, error) {
+	testkit.Must(t, d.Carry(rawsocket.Wrap(near), nil, engine.ConnInfo{}, func(_ engine.ConnInfo, t engine.Transport) (Endpoint, error) {
 		out = t.(*stream)
 		return end, nil
 	}))
-	if _, direct := out.nc.(*directConn); !direct {
+	if _, direct := out.nc.(rawsocket.ImmediateWriter); !direct {
 		t.Fatalf("the stream uses a %T", out.nc)
 	}
 	r := rand.New(rand.NewPCG(1, 2))

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/rawsocket"
 )
 
 // A layer sits between a socket on an event loop and the engine. It is TLS, a codec, or a codec on top of TLS. Both
@@ -173,7 +174,7 @@ func (s *sock) Codec() Codec {
 // writeLayer implements Write for a socket with a layer. The caller holds s.mu.
 func (s *sock) writeLayer(bufs [][]byte) (n int, err error) {
 	l := s.layer
-	var scratch [vectorLen][]byte
+	var scratch [rawsocket.VectorLen][]byte
 	for len(bufs) > 0 {
 		var header [16]byte
 		head, rest, k := take(scratch[1:], bufs, maxFrame)
@@ -204,7 +205,7 @@ func (s *sock) writeLayer(bufs [][]byte) (n int, err error) {
 
 // writePlain writes a frame of n bytes and buffers the part that the kernel does not accept.
 func (s *sock) writePlain(frame [][]byte, n int) error {
-	done, short, errno := writeVector(int(s.fd), frame)
+	done, short, errno := rawsocket.SendVector(int(s.fd), frame)
 	if errno != 0 {
 		return s.fail(errno)
 	}
@@ -235,7 +236,7 @@ func (s *sock) writeTLS(front []byte, head [][]byte) error {
 		return s.fail(syscall.EPIPE) // the TLS connection has failed or is closed
 	}
 	out := s.layer.wire.take()
-	done, errno := writeAgain(int(s.fd), out)
+	done, errno := rawsocket.Send(int(s.fd), out)
 	if errno != 0 {
 		return s.fail(errno)
 	}
@@ -253,7 +254,7 @@ func (s *sock) flushLayer() {
 	if len(l.out) == 0 {
 		return
 	}
-	n, errno := writeAgain(int(s.fd), l.out)
+	n, errno := rawsocket.Send(int(s.fd), l.out)
 	switch {
 	case errno != 0:
 		_ = s.fail(errno) // fail records the error and wakes the loop

@@ -24,9 +24,6 @@ func (*acceptor) start() error         { return ErrClosed }
 func (*acceptor) stop()                {}
 func (*acceptor) retune(ListenOptions) {}
 
-// makeDirect returns nc, because only Linux has the system calls.
-func makeDirect(nc net.Conn) net.Conn { return nc }
-
 // fileLimit returns a nominal limit, because descriptors are not counted on these systems.
 func fileLimit() int { return 1 << 20 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/rawsocket"
 )
 
 // A sock is one socket on an event loop. It implements engine.Transport. Keep it small, because every idle connection
@@ -139,7 +140,7 @@ func (s *sock) Write(bufs [][]byte) (int, error) {
 	if s.layer != nil {
 		return s.writeLayer(bufs)
 	}
-	n, short, errno := writeVector(int(s.fd), bufs)
+	n, short, errno := rawsocket.SendVector(int(s.fd), bufs)
 	if errno != 0 {
 		return n, s.fail(errno)
 	}
@@ -266,7 +267,7 @@ func (s *sock) input(events uint32) {
 		buf = buf[:min(len(buf), limit)]
 	}
 	s.beginRead()
-	n, errno := rawReceive(int(s.fd), buf)
+	n, errno := rawsocket.Receive(int(s.fd), buf)
 	switch {
 	case errno == syscall.EAGAIN || errno == syscall.EINTR:
 		s.endRead()

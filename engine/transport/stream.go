@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/rawsocket"
 )
 
 // A stream serves one connection with a reader goroutine. A net.Conn has no non-blocking write, so output is queued,
@@ -30,6 +31,7 @@ type stream struct {
 	mu      sync.Mutex
 	out     []byte        // under mu: output that the writer has not taken yet
 	writing bool          // under mu: the writer goroutine is running
+	wroteAt time.Time     // under mu: see isWorthWritingNow
 	full    bool          // under mu: a Write was short
 	closing bool          // under mu: Close was called
 	failed  error         // under mu: why a write failed, which ends the stream
@@ -85,18 +87,7 @@ func (d *Driver) stream(o *setup, c *preparedConn, info engine.ConnInfo) error {
 // Carry serves a connection that the caller has established. first holds any input that the caller has already read.
 // On success the driver closes nc when the connection ends. After an error the caller must close it.
 func (d *Driver) Carry(nc net.Conn, first []byte, info engine.ConnInfo, accept AcceptFunc) error {
-	return d.CarryCoded(makeDirect(nc), nil, first, info, accept)
-}
-
-// PlainTCP is a connection that can let [Driver.Carry] bypass its Read and Write, which saves CPU time.
-type PlainTCP interface {
-	// TCP returns the socket underneath, or nil if Read and Write do more than use it.
-	TCP() *net.TCPConn
-}
-
-// An immediateWriter writes as many bytes as it can without blocking.
-type immediateWriter interface {
-	writeNow(bufs [][]byte) (n int)
+	return d.CarryCoded(nc, nil, first, info, accept)
 }
 
 // CarryCoded is like Carry for a connection whose bytes pass through a codec.
@@ -313,9 +304,8 @@ func (s *stream) Write(bufs [][]byte) (n int, err error) {
 		return 0, ErrClosed
 	}
 	var scratch [16][]byte
-	// Small writes are left to the writer goroutine, which combines them when the CPUs are busy.
-	if w, ok := s.nc.(immediateWriter); ok && !s.writing && hasAtLeast(bufs, outSmall) {
-		n = w.writeNow(bufs)
+	if w, ok := s.nc.(rawsocket.ImmediateWriter); ok && s.codec == nil && s.isWorthWritingNow(bufs) && !s.writing {
+		n = w.WriteNow(bufs)
 		if _, bufs, _ = take(scratch[:], bufs, n); len(bufs) == 0 {
 			return n, nil
 		}
@@ -347,6 +337,19 @@ func (s *stream) Write(bufs [][]byte) (n int, err error) {
 		s.startWriter()
 	}
 	return n, nil
+}
+
+// combineWithin is the pause up to which small writes are left to the writer goroutine, which combines them when the CPUs are busy.
+const combineWithin = 200 * time.Microsecond
+
+// isWorthWritingNow reports whether the writer goroutine would gain nothing for bufs. The caller holds s.mu.
+func (s *stream) isWorthWritingNow(bufs [][]byte) bool {
+	if hasAtLeast(bufs, outSmall) {
+		return true
+	}
+	previous := s.wroteAt
+	s.wroteAt = time.Now()
+	return s.wroteAt.Sub(previous) > combineWithin
 }
 
 // hasAtLeast reports whether bufs contain n bytes or more.

@@ -8,9 +8,8 @@ import (
 	"unsafe"
 )
 
-// The system calls in this file use non-blocking descriptors and return at once, so they bypass the Go scheduler
-// (RawSyscall). Notifying the scheduler has a cost, and it lets other goroutines take the CPU between reading a
-// message and writing it. It also wakes the runtime's monitor thread, which then polls until the process is idle again.
+// The system calls in this file use non-blocking descriptors and return at once, so they bypass the Go scheduler, as those of
+// package rawsocket do.
 
 func rawRead(fd int, p []byte) (int, syscall.Errno) {
 	n, _, errno := syscall.RawSyscall(syscall.SYS_READ, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)))
@@ -19,21 +18,6 @@ func rawRead(fd int, p []byte) (int, syscall.Errno) {
 
 func rawWrite(fd int, p []byte) (int, syscall.Errno) {
 	n, _, errno := syscall.RawSyscall(syscall.SYS_WRITE, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)))
-	if errno != 0 {
-		return 0, errno
-	}
-	return int(n), 0
-}
-
-// rawReceive and rawSend are read and write for sockets. They skip the kernel's generic file handling.
-func rawReceive(fd int, p []byte) (int, syscall.Errno) {
-	n, _, errno := syscall.RawSyscall6(sysRecvfrom, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)), 0, 0, 0)
-	return int(n), errno
-}
-
-func rawSend(fd int, p []byte) (int, syscall.Errno) {
-	n, _, errno := syscall.RawSyscall6(sysSendto, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)),
-		syscall.MSG_NOSIGNAL, 0, 0)
 	if errno != 0 {
 		return 0, errno
 	}
@@ -79,70 +63,6 @@ func rawSetOption(fd, level, option int, value int32) {
 
 // rawClose closes a socket. Without SO_LINGER, that does not wait for its output.
 func rawClose(fd int) { syscall.RawSyscall(syscall.SYS_CLOSE, uintptr(fd), 0, 0) }
-
-const vectorLen = 64 // buffers per writev call
-
-// writeVector writes as much of bufs as the socket accepts. full reports a short write without an error.
-func writeVector(fd int, bufs [][]byte) (n int, full bool, errno syscall.Errno) {
-	if len(bufs) == 1 {
-		n, errno = writeAgain(fd, bufs[0])
-		return n, errno == 0 && n < len(bufs[0]), errno
-	}
-	var iov [vectorLen]syscall.Iovec
-	for len(bufs) > 0 {
-		k, want := 0, 0
-		for _, b := range bufs[:min(len(bufs), vectorLen)] {
-			if len(b) > 0 {
-				iov[k].Base = unsafe.SliceData(b)
-				iov[k].SetLen(len(b))
-				k++
-				want += len(b)
-			}
-		}
-		bufs = bufs[min(len(bufs), vectorLen):]
-		if k == 0 {
-			continue
-		}
-		m, errno := writevAgain(fd, &iov[0], k)
-		n += m
-		if errno != 0 || m < want {
-			return n, errno == 0, errno
-		}
-	}
-	return n, false, 0
-}
-
-// writeAgain is rawSend that retries on EINTR and reports EAGAIN as 0 bytes written.
-func writeAgain(fd int, p []byte) (int, syscall.Errno) {
-	if len(p) == 0 {
-		return 0, 0
-	}
-	for {
-		n, errno := rawSend(fd, p)
-		switch errno {
-		case syscall.EINTR:
-			continue
-		case syscall.EAGAIN:
-			return 0, 0
-		}
-		return n, errno
-	}
-}
-
-func writevAgain(fd int, iov *syscall.Iovec, k int) (int, syscall.Errno) {
-	for {
-		n, _, errno := syscall.RawSyscall(syscall.SYS_WRITEV, uintptr(fd), uintptr(unsafe.Pointer(iov)), uintptr(k))
-		switch errno {
-		case 0:
-			return int(n), 0
-		case syscall.EINTR:
-			continue
-		case syscall.EAGAIN:
-			return 0, 0
-		}
-		return 0, errno
-	}
-}
 
 // epollNow polls for events without blocking.
 func epollNow(epfd int, events []syscall.EpollEvent) int {

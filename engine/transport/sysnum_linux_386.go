@@ -3,8 +3,6 @@ package transport
 // Package syscall lacks these numbers, which 32-bit x86 has had since Linux 4.3.
 const (
 	sysAccept4     = 364
-	sysSendto      = 369
-	sysRecvfrom    = 371
 	sysShutdown    = 373
 	sysGetsockname = 367
 	sysGetsockopt  = 365

@@ -260,8 +260,9 @@ func (d *Drain) allLinksUp() bool {
 	return len(peers) > 0 && !slices.ContainsFunc(peers, func(p Peer) bool { return p.Down }) && d.c.HasLiveness()
 }
 
-// isForwarding reports whether messages are still passing through this node on their way to others.
+// isForwarding reports whether messages are still passing through this node on their way to others, and hurries them.
 func (d *Drain) isForwarding() bool {
+	d.engine.HurryLinks()
 	arriving, stubs := d.engine.Moves()
 	return arriving+stubs > 0 || slices.ContainsFunc(d.engine.Links(), func(l engine.LinkInfo) bool { return l.Queue > 0 })
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/rawsocket"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -35,6 +36,9 @@ const (
 	toProperty   = "to"
 	termProperty = "term"
 )
+
+// levelProperty has the feature level of each end of a link. A guest leaves it out, so that nothing delays the end of an adoption.
+const levelProperty = "level"
 
 func propertyOf(properties []packet.UserProperty, name string) string {
 	for _, p := range properties {
@@ -149,11 +153,14 @@ func (l *Links) keepDialing(ctx context.Context, to linkEnd) {
 }
 
 // properties returns the user properties of this end's CONNECT or CONNACK.
-func (l *Links) properties() []packet.UserProperty {
+func (l *Links) properties() (all []packet.UserProperty) {
 	if term := l.home.o.Term(); term > 0 {
-		return []packet.UserProperty{{Name: termProperty, Value: strconv.FormatUint(term, 10)}}
+		all = append(all, packet.UserProperty{Name: termProperty, Value: strconv.FormatUint(term, 10)})
 	}
-	return nil
+	if !l.home.guest {
+		all = append(all, packet.UserProperty{Name: levelProperty, Value: strconv.Itoa(Level)})
+	}
+	return all
 }
 
 // dial establishes a link and returns when it has ended.
@@ -243,6 +250,8 @@ func (l *Links) open(conn net.Conn, peer linkEnd, properties []packet.UserProper
 	}
 	l.c.requestPathCheck(peer.node)
 	o := engine.LinkOptions{Peer: peer.home, Name: l.c.nameOf(peer.node), Epoch: epoch, Resume: resume}
+	level, _ := strconv.Atoi(propertyOf(properties, levelProperty)) // 0 without the property
+	o.SharesCommits = !l.home.guest && level >= featurelevel.SharedLinkCommits
 	info := engine.ConnInfo{Peer: addrPort(conn.RemoteAddr()), Local: addrPort(conn.LocalAddr())}
 	return l.home.o.Driver.Carry(conn, o.Hello(), info, func(info engine.ConnInfo, t engine.Transport) (transport.Endpoint, error) {
 		c, err := l.home.o.Engine.OpenLink(o, info, t)

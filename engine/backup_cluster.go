@@ -50,6 +50,7 @@ func (e *Engine) FlushLinks(ctx context.Context, peers []string) error {
 	for i, s := range links {
 		peer := strings.TrimPrefix(s.clientID, LinkPrefix)
 		delivered := func() (yes bool) {
+			e.HurryLinks()
 			s.view(func(v sessionView) { yes = v.hasEnded() || v.hasDelivered(last[i]) })
 			return yes
 		}

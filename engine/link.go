@@ -103,6 +103,7 @@ type linkConn struct {
 	catchUp  catchup.Link
 	intake   intake
 	load     peerLoad
+	sharing  linkSharing
 	feeding  atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
 
 	retainedAlarm atomic.Bool // see logRepairs
@@ -143,6 +144,8 @@ type LinkOptions struct {
 	// Resume continues the link session of that epoch. Otherwise a new session replaces the old one, whose queued
 	// messages are lost.
 	Resume bool
+	// SharesCommits lets ordinary messages wait for the [Settings.AckDelay] of their receiver. Both nodes must use the same value.
+	SharesCommits bool
 }
 
 // LinkInfo describes the link to a node.
@@ -210,7 +213,7 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 	}
 	e.streams.noteLinkOpened(o)
 	c.link = &linkConn{
-		peer: o.Peer, name: o.Name,
+		peer: o.Peer, name: o.Name, sharing: linkSharing{isOn: o.SharesCommits},
 		routes:  e.links.routes.NewPeer(o.Peer, peerConn{c}),
 		catchUp: catchup.Link{Conn: peerConn{c}, Peer: o.Peer},
 	}

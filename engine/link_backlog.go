@@ -71,9 +71,13 @@ func (l *links) isBacklogDelivered(clientID string, epoch uint64) bool {
 	for _, s := range l.sessions() { // every link starts to track the epoch now, so do not stop at the first
 		delivered = s.isLinkPast(clientID, epoch, entered) && delivered
 	}
+	if !delivered {
+		l.e.HurryLinks()
+		return false
+	}
 	g := l.e.guest
-	if !delivered || g == nil || !g.passedToHost.Load() {
-		return delivered
+	if g == nil || !g.passedToHost.Load() {
+		return true
 	}
 	g.hostEpoch.CompareAndSwap(0, g.host.links.epoch.Load())
 	return g.host.links.isBacklogDelivered(clientID, g.hostEpoch.Load())

@@ -270,6 +270,7 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		b.peerLoad = &c.link.load
 		b.peerLoad.isDelivering.Store(true)
 	}
+	wanted := b.wanted
 	_, sh := b.publish(m, en, publisher)
 	if b.reply.awaitsRound && en.receivers() >= minAudience { // all later answers on the link would wait behind its acknowledgment
 		b.reply.awaitsRound = false
@@ -278,6 +279,9 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	// The publication is never revoked: after a store failure, the peer repeats it with a packet identifier that the
 	// link session already knows.
 	c.acknowledge(b, p, packet.Success, nil)
+	if p.QoS == 1 && c.followsAckDelay(b.e) && en.receivers() < minAudience { // the publishers of a broadcast wait for the acknowledgment
+		c.shareForwardedCommit(b, wanted)
+	}
 	if sh != nil {
 		sh.Unref()
 	}
@@ -295,10 +299,14 @@ const lastAckTimeout = time.Second
 func (l *links) awaitAcknowledgments(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lastAckTimeout)
 	defer cancel()
-	isPuback := func(w wait) bool { return w.kind == packet.TypePuback }
 	for _, s := range l.sessions() {
 		c := s.conn.Load()
-		isAcknowledged := func() bool { return !c.hasHandler() && !c.hasDeferred(isPuback) }
+		isAcknowledged := func() bool {
+			if c.followsAckDelay(l.e) {
+				l.e.durable.store.Want(l.e.durable.store.Staged())
+			}
+			return !c.hasHandler() && !c.hasDeferred(wait.isPuback)
+		}
 		if c != nil && !pollUntil(ctx, func() bool { return l.e.halted.Load() || isAcknowledged() }) {
 			l.e.log.Info("closing a link before its last messages are acknowledged: QoS 1 messages may be repeated", "id", c.link.peer)
 		}
@@ -362,29 +370,6 @@ func (c *Conn) feedLink(b *Batch, p []byte) Next {
 	b.counts[PacketsSent] += sent
 	b.counts[BytesSent] += bytes
 	b.counts[PacketsPublishSent] += published
-	return next
-}
-
-// A patientStore can let a few records wait briefly for another commit.
-type patientStore interface{ WantSoon(Position) }
-
-// parseLink is parse for feedLink. A peer keeps each message until it is acknowledged, and its publisher does not wait for that. The
-// acknowledgment therefore needs no commit of its own, unless a delivery or a SUBACK waits for the same input.
-func (c *Conn) parseLink(b *Batch, p []byte) Next {
-	store, ok := b.e.durable.store.(patientStore)
-	if !ok || c.link == nil {
-		return c.parse(b, p)
-	}
-	before := b.wanted
-	b.pressing = false
-	next := c.parse(b, p)
-	if b.pressing {
-		b.wanted = max(b.wanted, b.e.durable.store.Staged()) // an answer cannot pass the earlier ones
-	} else if b.wanted > before {
-		store.WantSoon(b.wanted)
-		b.e.checkCommitted(b.wanted)
-		b.wanted = before
-	}
 	return next
 }
 

@@ -364,6 +364,7 @@ func (l *links) confirmOwed() (unfinished bool) {
 	open, began := slices.Clone(asked), time.Now()
 	checkedAt := began
 	pollUntil(l.e.ctx, func() bool {
+		l.e.HurryLinks()
 		now := time.Now()
 		elapsed := now.Sub(checkedAt)
 		checkedAt = now

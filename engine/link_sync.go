@@ -30,6 +30,8 @@ func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
 	case string(syncBusy):
 		c.link.load.noteBusyReport()
 		return ReadOn
+	case string(syncHurry):
+		return c.handleHurry(b)
 	case string(syncNotice):
 		return c.handleNotice(b, body)
 	case string(syncParts):

@@ -17,7 +17,7 @@ import (
 //	retained messages, and the removals of a few deliveries    SyncInterval
 //	any other record                                           lazyWriteDelay, or the delay of WantShared while that is longer and in use
 const (
-	soonDelay      = 20 * time.Millisecond
+	soonDelay      = engine.LinkAckDelay
 	lazyWriteDelay = 50 * time.Millisecond
 
 	// fewRecords limits the deliveries that a crash repeats because their removal was deferred. Together with fewBytes, it also keeps

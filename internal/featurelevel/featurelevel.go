@@ -29,4 +29,6 @@ const (
 	BridgeSessions = 20
 	// GroupGrants is for the record of a subscription, which says what access groups have allowed of it.
 	GroupGrants = 20
+	// SharedLinkCommits adds the packet with which a node that waits for acknowledgments ends the store.ack_delay of another.
+	SharedLinkCommits = 20
 )

@@ -1,6 +1,7 @@
 package impl
 
 import (
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klauspost/compress/gzhttp"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -65,7 +67,9 @@ func (s *Server) newMetrics() http.Handler {
 		s.counts.requests, s.counts.seconds, s.broker,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
-	return promhttp.HandlerFor(reg, promhttp.HandlerOpts{})
+	// The library's own compression has the default level, which would be a quarter of the cost of a scrape.
+	compress, _ := gzhttp.NewWrapper(gzhttp.CompressionLevel(gzip.BestSpeed), gzhttp.EnableZstd(false)) // the options are valid
+	return compress(promhttp.HandlerFor(reg, promhttp.HandlerOpts{DisableCompression: true}))
 }
 
 // brokerCollector reads the broker's metrics at scrape time.

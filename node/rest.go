@@ -13,10 +13,16 @@ func (n *Node) mayRest() bool {
 	return isAlone && n.status().State == gate.Serving && !n.mgmt.services.Monitor.HasAlerts()
 }
 
-// wakeForRequests gives each request current metrics, and lets the polls see what it has changed. Health probes need neither.
+// wakeForRequests gives each request current metrics, and lets the polls see what it has changed. Health probes need neither. A scrape
+// changes nothing, and comes too often to end the rest.
 func (n *Node) wakeForRequests(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !isProbe(r) && r.URL.Path != "/status" {
+		switch {
+		case isProbe(r), r.URL.Path == "/status":
+		case r.URL.Path == "/metrics":
+			n.engine.Scheduler().Poll()
+			n.mgmt.services.Monitor.Refresh(n.backgroundCtx)
+		default:
 			n.engine.Wake()
 			n.mgmt.services.Monitor.Refresh(n.backgroundCtx)
 			defer n.engine.Scheduler().Wake()

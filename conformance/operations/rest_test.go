@@ -122,3 +122,15 @@ func TestCRLIsReadWithinASecondDuringARest(t *testing.T) {
 		}
 	})
 }
+
+func TestScrapesLeaveANodeAtRest(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		n := startResting(t, 1).Nodes[0]
+		for range 4 {
+			if leads := n.Metric("lacewing_raft_leader"); leads != "1" || !n.Running().Engine().Scheduler().IsResting() {
+				t.Fatalf("the scrape has ended the rest, or its metric is %q", leads)
+			}
+			synctest.Sleep(15 * time.Second)
+		}
+	})
+}

@@ -162,7 +162,16 @@ func (s *Scheduler) Wake() {
 	if s.IsStirred() || s.state.Swap(stirred) != resting {
 		return
 	}
+	s.Poll()
+	if s.OnWake != nil {
+		s.OnWake()
+	}
+}
+
+// Poll runs each Relaxed job within its period, without ending a rest. It is for a regular reader of what those jobs find.
+func (s *Scheduler) Poll() {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	now := time.Now()
 	for _, x := range s.slots {
 		if at := nextMultiple(now, x.period); at.Before(x.at) {
@@ -170,10 +179,6 @@ func (s *Scheduler) Wake() {
 		}
 	}
 	s.setTimer()
-	s.mu.Unlock()
-	if s.OnWake != nil {
-		s.OnWake()
-	}
 }
 
 // Settle begins a rest if Wake has not been called for the time Linger. The owner calls it regularly while the node is awake.

@@ -19,10 +19,11 @@ func TestPaces(t *testing.T) {
 	for name, c := range map[string]struct {
 		pace                                     Pace
 		awake, resting, afterWake, afterNotified int64 // runs in ten minutes, and in the ten seconds after an event
+		afterPoll                                int64 // runs in 30 seconds
 	}{
-		"relaxed": {Relaxed, 60, 10, 1, 1},
-		"steady":  {Steady, 60, 60, 1, 1},
-		"unused":  {Unused, 0, 0, 0, 1},
+		"relaxed": {Relaxed, 60, 10, 1, 1, 1},
+		"steady":  {Steady, 60, 60, 1, 1, 3},
+		"unused":  {Unused, 0, 0, 0, 1, 0},
 	} {
 		testkit.RunBubble(t, name, func(t *testing.T) {
 			var s Scheduler
@@ -41,6 +42,9 @@ func TestPaces(t *testing.T) {
 			check("resting", func() {}, 10*time.Minute, c.resting)
 			// The next rest begins before the job is due.
 			check("after Wake", func() { s.Wake(); rest(&s) }, 10*time.Second-Linger, c.afterWake)
+			if check("after Poll", s.Poll, 30*time.Second, c.afterPoll); !s.IsResting() {
+				t.Error("Poll has ended the rest")
+			}
 			check("after Notify", s.Notify, 10*time.Second, c.afterNotified)
 		})
 	}

@@ -1,4 +1,4 @@
-# The first stage builds a static binary. The default image contains only that binary, a CA bundle, /tmp and an empty data directory.
+# The first stage builds a static binary. The default image contains only that binary, its health check, a CA bundle, /tmp and an empty data directory.
 # It runs on the builder's own CPU and cross-compiles, which is much faster than emulation.
 FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 WORKDIR /src
@@ -8,7 +8,8 @@ COPY . .
 ARG TARGETARCH TARGETVARIANT
 # The binary is stripped, so the compiler need not spend time on debug information.
 RUN if [ "$TARGETARCH" = arm ]; then export GOARM="${TARGETVARIANT#v}"; fi && \
-    CGO_ENABLED=0 GOARCH="$TARGETARCH" go build -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' -o /out/lacewing .
+    export CGO_ENABLED=0 GOARCH="$TARGETARCH" GOFLAGS='-trimpath -gcflags=all=-dwarf=false' && \
+    go build -ldflags '-s -w' -o /out/lacewing . && go build -ldflags '-s -w' -o /out/root/lacewing-health ./packaging/health
 # A new volume gets the mode of /data, so it works for any user ID. The node's own files are private.
 RUN mkdir -p /out/root/usr/local/bin /out/volume && mkdir -m 1777 /out/root/tmp /out/volume/data && ln -s /lacewing /out/root/usr/local/bin/lacewing
 # Compose files written for EMQ's images mount EMQ's data directory and call its ctl command in health checks.
@@ -79,6 +80,6 @@ EXPOSE 1883 8883 8083 8084 8080 18083 5370
 ENV LACEWING_IN_IMAGE=true
 ENV LACEWING_NODE__DATA_DIR=/data LACEWING_EMQ_FILES=/opt/emqx/etc/emqx.conf:/opt/emqttd/etc/emq.conf
 # The check passes while the node accepts clients. Loading a large store can take minutes. For Swarm, set LACEWING_HEALTH_CHECK=live.
-HEALTHCHECK --interval=10s --timeout=10s --start-period=15m --retries=3 CMD ["/lacewing", "ctl", "health"]
+HEALTHCHECK --interval=10s --timeout=10s --start-period=15m --retries=3 CMD ["/lacewing-health"]
 ENTRYPOINT ["/lacewing"]
 CMD ["start"]

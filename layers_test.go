@@ -76,6 +76,7 @@ var exceptions = map[string][]string{
 	"internal/audit":              {"internal/caller", "internal/lazyregexp"},
 	"internal/clientattr":         {"internal/certname"},
 	"internal/configured":         {"internal/atomicfile", "internal/longlock"},
+	"internal/controlsocket":      {"internal/fileowner"},
 	"internal/risk":               {"internal/shell"},
 	"internal/rulesql":            {"internal/cborwire", "internal/membudget"},
 	"internal/forwarded":          {"internal/ipaddr"},

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/legacy"
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/healthcheck"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -56,7 +57,7 @@ func runEMQX(version string, args []string, stdout, stderr io.Writer) int {
 		return legacy.Run(append([]string{legacy.EMQX5}, args[1:]...), stdout, stderr)
 	case "ping":
 		// Nodes that wait for each other's health check could never form a cluster if this waited for readiness.
-		if err := (apiclient.Target{}).CheckLive(context.Background()); err != nil {
+		if err := (apiclient.Target{}).CheckHealth(context.Background(), healthcheck.Live); err != nil {
 			fmt.Fprintln(stderr, "Node is not responding to pings:", err)
 			return 1
 		}

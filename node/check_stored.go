@@ -15,6 +15,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -52,18 +53,11 @@ func readExcerpt(ctx context.Context, cfg *config.Config) (*raftstore.Excerpt, e
 
 // fetchExcerpt asks a running node for a backup of its metadata, which every release has on its control socket.
 func fetchExcerpt(ctx context.Context, d dataDir) (*raftstore.Excerpt, error) {
-	path, err := ControlSocketPath(d.path)
+	path, err := controlsocket.Path(d.path)
 	if err != nil {
 		return nil, err
 	}
-	name, done, err := ShortSocket(path)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", name)
-	}
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return controlsocket.Dial(ctx, path) }
 	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: excerptTimeout}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+ControlPath+"/backup", nil)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/cli/ctl/apiclient"
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
@@ -48,7 +49,7 @@ func TestMovedControlSocket(t *testing.T) {
 	}
 	data, copied := t.TempDir(), t.TempDir()
 	n := run(data)
-	socket, err := node.ControlSocketPath(data)
+	socket, err := controlsocket.Path(data)
 	testkit.Must(t, err)
 	dir, record := filepath.Dir(socket), filepath.Join(data, "ctl.json")
 	modes := map[string]fs.FileMode{socket: 0o600, dir: 0o700, record: 0o600}

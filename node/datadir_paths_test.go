@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -18,7 +19,7 @@ func TestDanglingDataDirNamesItsTarget(t *testing.T) {
 }
 
 func TestSocketNameIsNeverAbstract(t *testing.T) {
-	if name, _, err := ShortSocket("@data/ctl.sock"); name != "./@data/ctl.sock" {
+	if name, _, err := controlsocket.ShortName("@data/ctl.sock"); name != "./@data/ctl.sock" {
 		t.Errorf("got %q, %v", name, err)
 	}
 }

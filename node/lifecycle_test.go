@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
@@ -199,7 +200,7 @@ func TestLongDataDirectory(t *testing.T) {
 	t.Parallel()
 	data := filepath.Join(t.TempDir(), strings.Repeat("long/", 30), "data")
 	n := start(t, map[string]string{"node.data_dir": data})
-	socket, err := node.ControlSocketPath(data)
+	socket, err := controlsocket.Path(data)
 	testkit.Must(t, err)
 	info, err := os.Stat(socket)
 	if err != nil || info.Mode().Perm() != 0o600 {

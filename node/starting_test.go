@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
@@ -42,7 +43,7 @@ func TestRequestsWaitForAStartingNode(t *testing.T) {
 		<-done
 		n.Close(context.Background())
 	})
-	socket, release, err := ShortSocket(filepath.Join(dir, ControlSocket))
+	socket, release, err := controlsocket.ShortName(filepath.Join(dir, controlsocket.Name))
 	testkit.Must(t, err)
 	defer release()
 	testkit.Retry(t, testkit.Listening("unix", socket))

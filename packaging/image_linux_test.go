@@ -39,7 +39,7 @@ func buildImage(t *testing.T) imageEngine {
 	for _, name := range []string{"buildah", "busybox", "curl", "ip", "jq", "mosquitto_passwd", "mosquitto_pub", "mosquitto_sub"} {
 		testkit.Program(t, name)
 	}
-	e := imageEngine{append(os.Environ(), "IMAGE_STATE="+t.TempDir(), "IMAGE_BINARY="+testkit.Lacewing(t)), readImage(t).tag}
+	e := imageEngine{append(os.Environ(), "IMAGE_STATE="+t.TempDir(), "IMAGE_BINARY="+testkit.Lacewing(t), "IMAGE_HEALTH="+buildHealth(t)), readImage(t).tag}
 	mustMatch(t, testkit.Run(t, e.command("build", "-t", e.tag, "..")), `compiling with CGO_ENABLED=0 GOARCH=\w+`)
 	return e
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
@@ -408,7 +409,7 @@ func TestHelpNeedsNoNode(t *testing.T) {
 // A node that has stopped in order leaves no socket behind.
 func TestNoSocketIsLeft(t *testing.T) {
 	n := start(t)
-	socket, err := node.ControlSocketPath(dataDir(n))
+	socket, err := controlsocket.Path(dataDir(n))
 	testkit.Must(t, err)
 	_, err = os.Stat(socket)
 	testkit.Must(t, err)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/healthcheck"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/node/nodetest"
@@ -562,7 +563,7 @@ func TestUnreadableDatabaseOfEMQX5(t *testing.T) {
 	c.restart()
 	c.restart()
 	c.wantLogin("new", "1", "unavailable")
-	says(t, fmt.Sprint(at(c.node).where.CheckReady(t.Context())), "emqx_banned", "emqx ctl data export")
+	says(t, fmt.Sprint(at(c.node).where.CheckHealth(t.Context(), healthcheck.Ready)), "emqx_banned", "emqx ctl data export")
 	out, _ := command("run", "emq/testdata/emqx5/export", "--allow-open", "-d", c.path("data")) // some of its records cannot be imported
 	c.wantLogin("pump", "hush-pump", "")
 	c.restart()

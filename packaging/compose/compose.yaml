@@ -13,7 +13,7 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 60s # longer than node.shutdown_timeout
   healthcheck: # the image's check, repeated more often; "up --wait" returns when all nodes accept clients
-    test: [CMD, lacewing, ctl, health]
+    test: [CMD, /lacewing-health]
     interval: 5s
     start_period: 15m
   read_only: true

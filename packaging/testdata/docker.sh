@@ -3,7 +3,7 @@
 # IMAGE_STATE names the directory for its images, volumes and containers.
 #
 #   build [--target STAGE] -t TAG CONTEXT
-#                              builds the Dockerfile; the Go compiler is replaced by a copy of the binary IMAGE_BINARY, and Debian and
+#                              builds the Dockerfile; the Go compiler is replaced by copies of IMAGE_BINARY and IMAGE_HEALTH, and Debian and
 #                              Alpine by busybox with this machine's bash, curl and mosquitto tools
 #   run [FLAGS] TAG [ARGS]     runs a container in the foreground, with the address 172.17.0.2; the root of the default image is read-only
 #   exec NAME COMMAND          runs a command of the image in a container
@@ -26,13 +26,15 @@ build_compiler() {
 	cp "$(command -v busybox)" "$root/bin/busybox"
 	for tool in sh cp ln mkdir; do ln -s busybox "$root/bin/$tool"; done
 	cp /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/"
-	cp "${IMAGE_BINARY:?name a static lacewing binary}" "$root/compiled"
+	mkdir "$root/compiled"
+	cp "${IMAGE_BINARY:?name a static lacewing binary}" "$root/compiled/lacewing"
+	cp "${IMAGE_HEALTH:?name a static binary of packaging/health}" "$root/compiled/lacewing-health"
 	cat >"$root/bin/go" <<-'END'
 		#!/bin/sh
 		[ "$1" = build ] || exit 0
 		echo "compiling with CGO_ENABLED=$CGO_ENABLED GOARCH=$GOARCH"
 		while [ "$1" != -o ]; do shift; done
-		mkdir -p "${2%/*}" && cp /compiled "$2"
+		mkdir -p "${2%/*}" && cp "/compiled/${2##*/}" "$2"
 	END
 	chmod +x "$root/bin/go"
 	buildah commit --quiet --rm "$container" "docker.io/library/$name"

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // answering opens a control socket that only takes connections.
@@ -18,7 +18,7 @@ func answering(t *testing.T, dir string) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("unix", filepath.Join(dir, node.ControlSocket))
+	l, err := net.Listen("unix", filepath.Join(dir, controlsocket.Name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestNodeOfPackages(t *testing.T) {
 	if err := os.Mkdir("data", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Rename(l.Addr().String(), filepath.Join("data", node.ControlSocket)); err != nil {
+	if err := os.Rename(l.Addr().String(), filepath.Join("data", controlsocket.Name)); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := (Target{}).socket(); err != nil || filepath.Dir(got) != there {

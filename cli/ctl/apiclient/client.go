@@ -29,6 +29,7 @@ import (
 	v2 "github.com/lacewing-mqtt/lacewing/gen/v2"
 	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 	own "github.com/lacewing-mqtt/lacewing/impl/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -168,7 +169,7 @@ func (w Target) locate() (base string, transport *http.Transport, err error) {
 		if err != nil {
 			return "", nil, err
 		}
-		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, path) }
+		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return controlsocket.Dial(ctx, path) }
 	}
 	return "http://node", transport, nil
 }
@@ -218,22 +219,13 @@ func (w *warningReader) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-func dial(ctx context.Context, path string) (net.Conn, error) {
-	name, done, err := node.ShortSocket(path)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	return new(net.Dialer).DialContext(ctx, "unix", name)
-}
-
 // dirs returns the candidate data directories, most likely first.
 func (w Target) dirs() ([]string, error) {
 	if w.DataDir != "" {
 		return []string{w.DataDir}, nil
 	}
 	cfg, err := w.Config()
-	if isRunning := err == nil && isLocked(cfg.String("node.data_dir")); !isRunning && w.File == "" {
+	if isRunning := err == nil && controlsocket.IsLocked(cfg.String("node.data_dir")); !isRunning && w.File == "" {
 		if dir := findNodeOfContainer(); dir != "" {
 			return []string{dir}, nil
 		}
@@ -312,7 +304,7 @@ func (w Target) socket() (string, error) {
 		if !errors.Is(err, errNoNode) || w.NoWait {
 			return path, err
 		}
-		locked := slices.IndexFunc(dirs, isLocked)
+		locked := slices.IndexFunc(dirs, controlsocket.IsLocked)
 		if locked >= 0 {
 			text, _ := os.ReadFile(filepath.Join(dirs[locked], node.LoadingFile)) // only a long start writes it
 			if progress := strings.TrimSpace(string(text)); progress != "" && progress != shown {
@@ -360,14 +352,14 @@ func findSocket(dirs []string) (string, error) {
 
 // probeSocket returns the path of a data directory's control socket, if it accepts a connection.
 func probeSocket(dir string) (string, error) {
-	path, err := node.ControlSocketPath(dir)
+	path, err := controlsocket.Path(dir)
 	if err != nil {
 		return "", err
 	}
 	if _, err := os.Lstat(path); err != nil { // dial might report only that the path is too long
 		return "", err
 	}
-	c, err := dial(context.Background(), path)
+	c, err := controlsocket.Dial(context.Background(), path)
 	if err != nil {
 		return "", err
 	}

@@ -3,73 +3,37 @@ package apiclient
 import (
 	"context"
 	"errors"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
-	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
+	"github.com/lacewing-mqtt/lacewing/internal/healthcheck"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-// probeTimeout ends the check of a node that accepts connections, but does not answer.
-const probeTimeout = 8 * time.Second
-
-// CheckReady returns nil if the node accepts clients or is a working tiebreaker, as /readyz/role reports it. It does not wait for a node
-// that is starting.
-func (w Target) CheckReady(ctx context.Context) error {
-	err := w.probe(ctx, "/readyz/role")
-	if w.isStarting(err) {
-		return errors.New("it is starting or stopping")
+// CheckHealth returns nil if the node passes the check. It does not wait for a node that is starting, which is live, but not ready.
+func (w Target) CheckHealth(ctx context.Context, check healthcheck.Check) error {
+	w.NoWait = true
+	base, transport, err := w.locate()
+	switch {
+	case err == nil:
+		return check.Probe(ctx, base, transport)
+	case !w.isStarting(err):
+		return check.Failure(err)
+	case check == healthcheck.Live:
+		return nil
 	}
-	return err
+	return check.Failure(errors.New("it is starting or stopping"))
 }
 
-// CheckLive returns nil if the node runs and is not stuck, as /livez reports it. A node that is starting is live.
-func (w Target) CheckLive(ctx context.Context) error {
-	if err := w.probe(ctx, "/livez"); !w.isStarting(err) {
-		return err
-	}
-	return nil
-}
-
-// isStarting reports whether a probe has failed with err because a running node has no control socket.
+// isStarting reports whether the search for the node has failed with err because it runs without a control socket.
 func (w Target) isStarting(err error) bool {
 	if !errors.Is(err, errNoNode) {
 		return false
 	}
-	dirs, _ := w.dirs() // the probe has found them before
-	return slices.ContainsFunc(dirs, isLocked)
-}
-
-func (w Target) probe(ctx context.Context, path string) error {
-	w.NoWait = true
-	base, transport, err := w.locate()
-	if err != nil {
-		return err
-	}
-	defer transport.CloseIdleConnections()
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+path, nil)
-	if err != nil {
-		return err
-	}
-	response, err := transport.RoundTrip(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close() // opened for reading only
-	switch response.StatusCode {
-	case http.StatusOK:
-		return nil
-	case http.StatusNotFound:
-		return errors.New("the address does not have this health check")
-	}
-	reason, _ := io.ReadAll(io.LimitReader(response.Body, maxStartingRefusal)) // the status decides
-	return errors.New(strings.TrimPrefix(strings.TrimSpace(string(reason)), "not ready: "))
+	dirs, _ := w.dirs() // the search has found them before
+	return slices.ContainsFunc(dirs, controlsocket.IsLocked)
 }
 
 // findNodeOfContainer returns the data directory of a node that runs in this container, or "". A health check or "docker exec" does not

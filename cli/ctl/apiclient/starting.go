@@ -2,15 +2,8 @@ package apiclient
 
 import (
 	"bytes"
-	"errors"
 	"io"
-	"io/fs"
 	"net/http"
-	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
-	"syscall"
 	"time"
 )
 
@@ -23,38 +16,6 @@ const (
 	launchGrace  = 500 * time.Millisecond
 	pollInterval = 50 * time.Millisecond
 )
-
-// isLocked reports whether a running process holds the data directory. It reads the process ID from the lock file
-// instead of trying the lock, because holding the lock even briefly could make a starting node fail.
-func isLocked(dir string) bool {
-	path := filepath.Join(dir, "lock")
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return false
-	}
-	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil || pid <= 0 {
-		return false
-	}
-	// The file outlives the node, and its process ID may have been reused. Where /proc exists, it shows whether
-	// that process has the file open.
-	descriptors := filepath.Join("/proc", strconv.Itoa(pid), "fd")
-	entries, err := os.ReadDir(descriptors)
-	if _, noProc := os.Stat("/proc/self/fd"); errors.Is(err, fs.ErrNotExist) && noProc != nil {
-		p, err := os.FindProcess(pid)
-		return err == nil && p.Signal(syscall.Signal(0)) == nil
-	}
-	lock, err := os.Stat(path)
-	if err != nil {
-		return false
-	}
-	for _, e := range entries {
-		if open, err := os.Stat(filepath.Join(descriptors, e.Name())); err == nil && os.SameFile(open, lock) {
-			return true
-		}
-	}
-	return false
-}
 
 // retryWhileStarting is a transport that repeats a request for as long as the node refuses it because it is starting,
 // up to startTimeout. Such a refusal means that the request had no effect.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
@@ -40,14 +41,14 @@ func TestWaitForControlSocket(t *testing.T) {
 				testkit.Must(t, err)
 				defer lock.Close()
 			}
-			short, done, err := node.ShortSocket(filepath.Join(dir, "pending"))
+			short, done, err := controlsocket.ShortName(filepath.Join(dir, "pending"))
 			testkit.Must(t, err)
 			defer done()
 			l, err := net.Listen("unix", short)
 			testkit.Must(t, err)
 			defer l.Close()
 			testkit.Bubble(t, func(t *testing.T) {
-				opening := time.AfterFunc(c.opens, func() { os.Rename(short, filepath.Join(dir, node.ControlSocket)) })
+				opening := time.AfterFunc(c.opens, func() { os.Rename(short, filepath.Join(dir, controlsocket.Name)) })
 				defer opening.Stop()
 				began := time.Now()
 				_, err := Target{DataDir: dir}.socket()

@@ -18,6 +18,7 @@ import (
 	"syscall"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/realcluster"
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
@@ -67,7 +68,7 @@ func (r processRunner) startProxy(dial dialFunc) dialFunc {
 }
 
 func (n *Node) dialControlSocket(ctx context.Context, _, _ string) (net.Conn, error) {
-	name, done, err := node.ShortSocket(filepath.Join(n.Dir, node.ControlSocket))
+	name, done, err := controlsocket.ShortName(filepath.Join(n.Dir, controlsocket.Name))
 	if err != nil {
 		return nil, err
 	}

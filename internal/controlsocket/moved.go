@@ -1,4 +1,4 @@
-package node
+package controlsocket
 
 import (
 	"encoding/json"
@@ -22,13 +22,13 @@ type movedSocket struct {
 	DataDir string `json:"data_dir"`
 }
 
-// ControlSocketPath returns the path of the control socket that belongs to a data directory. The socket need not exist.
-func ControlSocketPath(dataDir string) (string, error) {
+// Path returns the path of the control socket that belongs to a data directory. The socket need not exist.
+func Path(dataDir string) (string, error) {
 	dir, err := findMovedSocket(dataDir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return filepath.Join(dataDir, ControlSocket), nil
+		return filepath.Join(dataDir, Name), nil
 	}
-	return filepath.Join(dir, ControlSocket), err
+	return filepath.Join(dir, Name), err
 }
 
 // findMovedSocket returns the directory of a moved socket, or fs.ErrNotExist if there is no valid record of one.
@@ -55,9 +55,9 @@ func isSameFile(a, b string) bool {
 }
 
 // listenMoved opens the control socket in a new private directory, and records that in the data directory.
-func (n *Node) listenMoved(dataDir string) (net.Listener, error) {
+func (o Options) listenMoved(dataDir string) (net.Listener, error) {
 	parent := os.TempDir()
-	if !filepath.IsAbs(parent) || len(filepath.Join(parent, "lacewing-4294967295", ControlSocket)) > maxSocketName {
+	if !filepath.IsAbs(parent) || len(filepath.Join(parent, "lacewing-4294967295", Name)) > maxSocketName {
 		parent = "/tmp"
 	}
 	dir, err := os.MkdirTemp(parent, "lacewing-")
@@ -72,17 +72,17 @@ func (n *Node) listenMoved(dataDir string) (net.Listener, error) {
 	if err := os.WriteFile(filepath.Join(dataDir, movedSocketFile), text, 0o600); err != nil {
 		return nil, errors.Join(err, os.Remove(dir))
 	}
-	return n.listenPrivately(filepath.Join(dir, ControlSocket))
+	return o.listenPrivately(filepath.Join(dir, Name))
 }
 
-// removeControlSocket removes the files of the control socket, wherever it is.
-func removeControlSocket(dataDir string) error {
+// remove removes the files of the control socket, wherever it is.
+func remove(dataDir string) error {
 	if dir, err := findMovedSocket(dataDir); err == nil {
 		// Leftovers there do no harm, and may belong to a user that ran the node before.
-		_ = os.Remove(filepath.Join(dir, ControlSocket))
+		_ = os.Remove(filepath.Join(dir, Name))
 		_ = os.Remove(dir)
 	}
-	for _, name := range []string{movedSocketFile, ControlSocket} {
+	for _, name := range []string{movedSocketFile, Name} {
 		if err := os.Remove(filepath.Join(dataDir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -163,6 +163,9 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	if slices.ContainsFunc(parts, func(p string) bool { return p != "connected" && p != "quiet" && !hasDevices(p) }) {
 		builds[b.mqload] = "./tools/mqload"
 	}
+	if slices.Contains(parts, "quiet") {
+		builds[b.healthProgram()] = "./packaging/health"
+	}
 	if b.program == "" && !slices.Equal(parts, []string{"connected"}) {
 		b.program = filepath.Join(b.work, "lacewing")
 		builds[b.program] = "."

@@ -33,6 +33,8 @@ type node struct {
 	niceness int    // of its process
 	copies   int    // cluster.replication.copies
 	isPeer   bool   // its process is another broker
+
+	checksCPU time.Duration // of the health checks in the part quiet
 }
 
 // nextPort is where freeAddress continues, so that it does not return a port twice before a node listens on it.

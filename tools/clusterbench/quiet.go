@@ -5,6 +5,8 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -33,6 +35,8 @@ type quietCase struct {
 	name     string
 	settings map[string]string // of Lacewing
 	publish  func(c *testclient.Client, topic string, round int) error
+	visit    func(b *bench, n *node) error // what another program does with Lacewing at each multiple of every
+	every    time.Duration
 	isNative bool // Lacewing starts with its own defaults instead of the mosquitto.conf
 }
 
@@ -41,6 +45,8 @@ var quietCases = []quietCase{
 	{name: "Idle, memory limit of 256 MB", settings: map[string]string{"node.memory_limit": "256MB"}},
 	{name: "Idle, console's port open", settings: map[string]string{"dashboard.listener.http": "127.0.0.1:0"}},
 	{name: "Idle, Lacewing's own defaults", isNative: true},
+	{name: "The same, with the image's health check", isNative: true, every: 10 * time.Second, visit: (*bench).checkHealth},
+	{name: "The same, with a scrape every 15 s", isNative: true, every: 15 * time.Second, visit: (*bench).scrape},
 	{name: "5 messages per second, QoS 0", publish: func(c *testclient.Client, topic string, _ int) error {
 		return c.Publish(topic, 0, false, `{"temperature":21.5}`)
 	}},
@@ -57,6 +63,8 @@ type quietRun struct {
 	row, broker string
 	nodes       []*node
 	publish     func(round int) error
+	visit       func() error
+	every       time.Duration
 	cost        quietCost
 }
 
@@ -150,10 +158,14 @@ func (b *bench) startQuiet(c quietCase, program string) (*quietRun, error) {
 	case program == b.mosquitto:
 	case c.isNative:
 		n.Dir = filepath.Join(n.Dir, "data")
-		args = defaultArgs(n)
+		args = append(defaultArgs(n), "--set", "dashboard.listener.http="+n.HTTP)
+		if c.visit != nil {
+			r.visit, r.every = func() error { return c.visit(b, n) }, c.every
+		}
 	default:
 		args = slices.Concat([]string{"start"}, args, testkit.SetFlags(c.settings))
 	}
+	n.Program = program
 	cmd := exec.Command(program, args...)
 	cmd.Env = []string{} // a variable such as GOGC would change the result
 	if err := n.launch(cmd); err != nil {
@@ -190,21 +202,60 @@ func (b *bench) startQuiet(c quietCase, program string) (*quietRun, error) {
 	return r, subscriber.Subscribe("home/#", 0)
 }
 
+// checkHealth runs the image's health check. For the baseline, that is "lacewing ctl health".
+func (b *bench) checkHealth(n *node) error {
+	cmd := exec.Command(b.healthProgram())
+	if n.Program == b.baseline {
+		cmd = exec.Command(n.Program, "ctl", "health")
+	}
+	cmd.Env = []string{"LACEWING_NODE__DATA_DIR=" + n.Dir}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	n.checksCPU += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	return nil
+}
+
+func (b *bench) healthProgram() string { return filepath.Join(b.work, "lacewing-health") }
+
+// scrape reads the metrics as Prometheus does, with compression and on a connection that stays open.
+func (b *bench) scrape(n *node) error {
+	response, err := http.Get("http://" + n.HTTP + "/metrics")
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close() // opened for reading only
+	if response.StatusCode != http.StatusOK {
+		return errors.New(response.Status)
+	}
+	_, err = io.Copy(io.Discard, response.Body)
+	return err
+}
+
 // measureQuiet begins after a delay, so that the messages of different runs do not coincide.
 func (b *bench) measureQuiet(r *quietRun, delay time.Duration) error {
 	round, next := 0, time.Now().Add(delay)
 	pass := func(d time.Duration) (quietCost, error) {
 		for end := next.Add(d); next.Before(end); round++ {
-			if next = next.Add(time.Second / quietRate); r.publish == nil {
+			switch {
+			case r.publish != nil:
+				next = next.Add(time.Second / quietRate)
+			case r.visit != nil:
+				next = next.Add(r.every)
+			default:
 				next = end
 			}
 			if !periodic.Sleep(b.ctx, time.Until(next)) {
 				return quietCost{}, b.ctx.Err()
 			}
+			var err error
 			if r.publish != nil {
-				if err := r.publish(round); err != nil {
-					return quietCost{}, fmt.Errorf("%s, %s: %w", r.row, r.broker, err)
-				}
+				err = r.publish(round)
+			} else if r.visit != nil {
+				err = r.visit()
+			}
+			if err != nil {
+				return quietCost{}, fmt.Errorf("%s, %s: %w", r.row, r.broker, err)
 			}
 		}
 		return readQuietCost(r.nodes)
@@ -232,7 +283,7 @@ func readQuietCost(nodes []*node) (sum quietCost, err error) {
 		if err := errors.Join(err1, err2, err3, err4); err != nil {
 			return sum, fmt.Errorf("%w\n%s", err, strings.TrimSpace(n.Log.String()))
 		}
-		sum.millis += 1000 * u.CPU.Seconds()
+		sum.millis += 1000 * (u.CPU + n.checksCPU).Seconds()
 		sum.wakeups += float64(wakeups)
 		sum.writtenKB += float64(written) / 1e3
 		sum.anonymous += float64(anonymous) * 1024 / 1e6

@@ -19,6 +19,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/tools/internal/proc"
 )
 
 // This file measures the ordinary day of a fleet: connected devices take turns sending one QoS 1 message to persistent back ends.
@@ -106,6 +107,7 @@ func (f *fleet) recordSingles(situation string, rate int) (cpuPerMessage float64
 		s.takeLatencies()
 		begin, messages := time.Now(), s.received.Load()
 		syncs, sectors := deviceCounter(f.work, cacheFlushes), deviceCounter(f.work, sectorsWritten)
+		wakeups := countWakeups(f.nodes)
 		cpu, err := cpuDuring(f.nodes, func() error {
 			periodic.Sleep(f.ctx, singlesTime)
 			return nil
@@ -114,6 +116,7 @@ func (f *fleet) recordSingles(situation string, rate int) (cpuPerMessage float64
 		cpuPerMessage = cpu * 1e6 / float64(s.received.Load()-messages)
 		acks, deliveries := s.takeLatencies()
 		f.record(situation+": CPU time per message (µs)", cpuPerMessage)
+		f.record(situation+": wakeups per second", float64(countWakeups(f.nodes)-wakeups)/seconds)
 		f.record(situation+": syncs per second", (deviceCounter(f.work, cacheFlushes)-syncs)/seconds)
 		f.record(situation+": written (MB/s)", (deviceCounter(f.work, sectorsWritten)-sectors)*512/1e6/seconds)
 		f.record(situation+": delivery p99 (ms)", p99(deliveries))
@@ -121,6 +124,15 @@ func (f *fleet) recordSingles(situation string, rate int) (cpuPerMessage float64
 		return errors.Join(err, endProfile())
 	})
 	return cpuPerMessage, err
+}
+
+// countWakeups returns the wakeups of some processes since their start.
+func countWakeups(nodes []*node) (sum int64) {
+	for _, n := range nodes {
+		wakeups, _ := proc.Wakeups(n.Process.Cmd.Process.Pid) // reading its CPU time reports a process that has ended
+		sum += wakeups
+	}
+	return sum
 }
 
 // The counters of a block device; see the kernel's Documentation/block/stat.rst. A process's own count of written bytes is of no use

@@ -8,11 +8,15 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/clientattr"
+	"github.com/lacewing-mqtt/lacewing/internal/sitereport"
 	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 )
 
 // enumWord is the datatype that the EMQ API documentation gives some Flag keys.
 const enumWord = "enum"
+
+// SiteReportsKey is the key that makes a node the hub of sites.
+const SiteReportsKey = "sites.report_topic"
 
 // LogLevels are the values of log.level, most verbose first.
 var LogLevels = []string{"debug", "info", "notice", "warning", "error", "critical", "alert", "emergency", "none"}
@@ -536,6 +540,8 @@ func monitorKeys() []Key {
 		k("vm_mon.process_low_watermark", Percent, "60%", "Number of connections, as a percentage of what the file descriptor limit allows, below which the alarm too_many_processes is cleared."),
 		{Name: "events.size", Type: Integer, Default: "20000", Max: 1000000, Hot: true, App: "emqx",
 			Doc: "Number of recent client events (connects, disconnects, refusals and dropped messages) that each node keeps in memory. 1,000 events take about 400 KB. 0 disables the event log."},
+		{Name: SiteReportsKey, Type: String, Check: sitereport.CheckFilter, Hot: true, App: "emqx", Unlisted: true,
+			Doc: "Topic filter on which the reports of sites arrive, such as site/+/report. The levels that + matches name the site. If it is set, the node lists its sites and raises an alert for those that are silent or behind. Use the same value on all nodes."},
 	}
 }
 

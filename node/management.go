@@ -19,6 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/nodes"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/sites"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/tenants"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
@@ -109,7 +110,9 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Certificates: n.certificatesToExpire, RenewsItself: n.renewsItself,
 		Endpoints: controlled{n}.Endpoints, ClusterStatus: (*members)(n).Status, DefaultPassword: s.Accounts.DefaultPassword,
 		CopiesBytes: n.copiesBytes, MemoryLimit: int64(n.memory.Limit()), Status: n.status, IsTiebreaker: n.IsTiebreaker(),
+		AfterRound: func() { s.Sites.Check() },
 	}, c)
+	s.Sites = sites.New(c, n.release, s.Monitor.WorstAlert)
 	s.Events = events.New(events.Options{Node: n.name, Engine: n.engine, Config: n.Config}, c)
 	s.Explainer = explain.New(explain.Options{
 		Node: n.name, Engine: n.engine, Config: n.Config, Events: s.Events, Plugins: n.plugins, Row: s.Monitor.Row, ClusterStatus: (*members)(n).Status,

@@ -14,7 +14,7 @@ import (
 
 // metrics returns the Prometheus metrics that the EMQ APIs have no place for.
 func (n *Node) metrics() []impl.Metric {
-	return slices.Concat(n.registryMetrics(), n.networkMetrics(), n.listeners.Metrics(), n.listeners.HTTPMetrics(), n.admissionMetrics(), n.authMetrics(), n.accessMetrics(), n.engineMetrics(), n.pluginMetrics(), n.ruleMetrics(), n.streamMetrics(), n.tenantMetrics(), n.connectorMetrics(), n.backupMetrics(), n.backlogMetrics(), decodingMetrics(), []impl.Metric{{
+	return slices.Concat(n.registryMetrics(), n.networkMetrics(), n.listeners.Metrics(), n.listeners.HTTPMetrics(), n.admissionMetrics(), n.authMetrics(), n.accessMetrics(), n.engineMetrics(), n.pluginMetrics(), n.ruleMetrics(), n.streamMetrics(), n.tenantMetrics(), n.connectorMetrics(), n.siteMetrics(), n.backupMetrics(), n.backlogMetrics(), decodingMetrics(), []impl.Metric{{
 		Name: "lacewing_log_dropped_total", Help: "Log lines that were dropped because the log output was blocked, too slow or failing.",
 		Counter: true, Value: float64(n.logging.Dropped()),
 	}, {

@@ -435,7 +435,7 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	n.plugins = plugins.NewSet(plugins.Options{
 		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.Always.With("node", n.name),
 		States: (*pluginStates)(n), Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
-		Gate: &n.gate, Dialer: n.sockets, Credentials: n.credentials, FileUser: n.findFileUser,
+		Gate: &n.gate, Dialer: n.sockets, Credentials: n.credentials, FileUser: n.findFileUser, CompleteReport: n.completeReport,
 	}, n.pluginDescriptors()...)
 	return nil
 }

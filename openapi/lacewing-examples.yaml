@@ -559,6 +559,46 @@ cancel_backfill:
   before: [start_backfill]
   parameters: {name: hot}
 
+# Sites
+
+change_overrides.sites:
+  after: [change_overrides.no_sites]
+  request: {set: {sites.report_topic: site/+/report}}
+  response: {pending_nodes: []}
+change_overrides.no_sites:
+  before: [change_overrides.sites]
+  request: {unset: [sites.report_topic]}
+  response: {pending_nodes: []}
+publish_message.site_report:
+  after: [delete_retained.site_report]
+  request: {topic: site/plant-7/report, qos: 1, retain: true,
+    payload: '{"interval":60,"clock":1798272000,"version":"0.14.0","queue":985,"queue_age":412,"dropped":0,"dead_letters":2}'}
+  response: {matched: false}
+delete_retained.site_report:
+  parameters: {filter: site/plant-7/report}
+  varies: [deleted]
+  response: {deleted: 1}
+list_sites:
+  before: [change_overrides.sites, publish_message.site_report]
+  parameters: {state: behind}
+  varies: [report_age, clock_offset, wrong_clock]
+  response:
+    items:
+      - name: plant-7
+        topic: site/plant-7/report
+        state: behind
+        reported_at: '2026-12-26T08:00:00Z'
+        report_age: 12
+        last_seen: '2026-12-26T08:00:00Z'
+        report: {interval: 60, version: 0.14.0, queue: 985, queue_age: 412, dropped: 0, dead_letters: 2, clock_offset: 0, wrong_clock: false}
+    total: 1
+    report_topic: site/+/report
+    retainer: true
+    totals: {ok: 0, behind: 1, silent: 0, broken: 0, ignored: 0, queue: 985, queue_age: 412}
+forget_site:
+  before: [change_overrides.sites, publish_message.site_report]
+  parameters: {name: plant-7}
+
 # Connectors
 
 list_connectors:

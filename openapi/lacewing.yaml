@@ -39,6 +39,7 @@ tags:
   - {name: History, description: Metrics of the last seven days.}
   - {name: Cluster, description: 'The nodes and their state.'}
   - {name: Connectors, description: 'Web hooks, bridges and sinks, which deliver events and messages to other systems.'}
+  - {name: Sites, description: 'Brokers that bridge to this cluster and report their state.'}
   - {name: Tenants, description: 'Customers whose clients and topics are separate from each other.'}
   - {name: Overrides, description: 'Settings and plugin states that were changed at runtime.'}
   - {name: Locks, description: 'Locks with a lease, with which programs take turns at changing the cluster.'}
@@ -2960,6 +2961,44 @@ paths:
         '409': {$ref: '#/components/responses/Refused'}
         '412': {$ref: '#/components/responses/Stale'}
 
+  /sites:
+    get:
+      operationId: list_sites
+      x-required-role: viewer
+      x-redact: false
+      tags: [Sites]
+      summary: List sites
+      description: >-
+        Returns the sites that have a retained report on a topic that matches the setting `sites.report_topic`, in the order of their topics.
+        Each report is joined with the session of the client that has published it. Any node answers for the whole cluster.
+      parameters:
+        - {name: state, in: query, description: Only sites in this state., schema: {$ref: '#/components/schemas/SiteState'}}
+        - {name: q, in: query, description: 'Text that the name contains, ignoring case.', schema: {type: string, maxLength: 256}}
+        - {$ref: '#/components/parameters/limit'}
+        - {$ref: '#/components/parameters/cursor'}
+      responses:
+        '200':
+          description: One page of sites.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Sites'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+    delete:
+      operationId: forget_site
+      x-required-role: operator
+      tags: [Sites]
+      summary: Forget a site
+      description: >-
+        Deletes the site's retained report on all nodes. Its session, its queued commands and its login remain, and its next report lists it again.
+      parameters:
+        - {name: name, in: query, required: true, description: Name of the site., schema: {type: string, minLength: 1, maxLength: 256}}
+      responses:
+        '204': {description: The report was deleted.}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+
   /locks:
     get:
       operationId: list_locks
@@ -5785,6 +5824,72 @@ components:
         queued messages.
       enum: [running, connecting, away, stopped, standby, removed]
       x-enum-varnames: [ConnectorRunning, ConnectorConnecting, ConnectorAway, ConnectorStopped, ConnectorStandby, ConnectorRemoved]
+
+    SiteState:
+      type: string
+      description: >-
+        A site is `silent` if its report is older than two of its intervals plus 30 seconds, `broken` if a newer report cannot be read, and
+        `behind` if its oldest queued message has waited for five minutes.
+      enum: [ok, behind, silent, broken]
+      x-enum-varnames: [SiteOK, SiteBehind, SiteSilent, SiteBroken]
+
+    Sites:
+      type: object
+      required: [items, total, report_topic, retainer, totals]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Site'}}
+        total: {type: integer, description: Number of matching sites on all pages.}
+        next: {type: string, description: The cursor of the next page. Absent on the last page., x-go-type-skip-optional-pointer: true}
+        report_topic: {type: string, description: 'The value of `sites.report_topic`. If it is empty, there are no sites.'}
+        retainer: {type: boolean, description: 'Whether the node stores retained messages. If it does not, no new report reaches the list.'}
+        totals: {$ref: '#/components/schemas/SiteTotals'}
+
+    SiteTotals:
+      type: object
+      description: 'The totals of all sites, whatever the request selects.'
+      required: [ok, behind, silent, broken, ignored, queue, queue_age]
+      properties:
+        ok: {type: integer}
+        behind: {type: integer}
+        silent: {type: integer}
+        broken: {type: integer}
+        ignored: {type: integer, description: 'Reports that are not listed, because a part of the name is empty or the name has more than 256 bytes.'}
+        queue: {type: integer, format: int64, description: Messages that are queued at the sites that are `ok` or `behind`.}
+        queue_age: {type: integer, format: int64, description: 'Age of the oldest of those messages when it was reported, in seconds.'}
+
+    Site:
+      type: object
+      required: [name, topic, state, reported_at, report_age]
+      properties:
+        name: {type: string, description: 'The levels of the topic that the wildcards of `sites.report_topic` match, joined by slashes.'}
+        topic: {type: string}
+        state: {$ref: '#/components/schemas/SiteState'}
+        reported_at: {type: string, format: date-time, description: 'When the report arrived, by the clock of the hub.'}
+        report_age: {type: integer, format: int64, description: Seconds since then.}
+        report: {$ref: '#/components/schemas/SiteReport'}
+        error: {type: string, description: 'Why the report cannot be read. If it is present, `report` is absent.'}
+        client_id: {type: string, description: 'The client that has published the report. Absent if an API call, a rule or a bridge of the hub has.'}
+        online: {type: boolean, description: 'Whether that client is connected. Absent if there is no such client, or if a node that may have it has not responded.'}
+        last_seen: {type: string, format: date-time, description: 'When the client disconnected, or `reported_at` if the hub knows no later time. Absent while it is online.'}
+        node: {type: string, description: The node that has the client's session.}
+        commands: {type: integer, description: Messages for the site that are queued at the hub or not yet acknowledged. Absent if no session was found.}
+        commands_age: {type: integer, format: int64, description: 'Age of the oldest of them, in seconds.'}
+
+    SiteReport:
+      type: object
+      description: 'What the site has stated at the time `reported_at`. If the site is `silent`, these values are out of date.'
+      required: [interval, version, queue, queue_age, dropped, dead_letters, clock_offset, wrong_clock]
+      properties:
+        interval: {type: integer, format: int64, description: 'Seconds between two reports. A value above 3,600 counts as 3,600.'}
+        version: {type: string}
+        queue: {type: integer, format: int64, description: Messages for the hub that are queued at the site or not yet acknowledged.}
+        queue_age: {type: integer, format: int64, description: 'Age of the oldest of them, in seconds.'}
+        dropped: {type: integer, format: int64, description: Messages that the bridge has dropped since the site started.}
+        dead_letters: {type: integer, format: int64, description: Dead letters of the bridge.}
+        alert: {type: string, description: 'The kind of the site''s worst alert, or the name of its alarm. Absent if it has none.'}
+        alert_severity: {type: string, description: '`critical`, `warning` or `notice`.'}
+        clock_offset: {type: integer, format: int64, description: 'The site''s clock minus `reported_at`, in seconds. The time of transmission lowers it.'}
+        wrong_clock: {type: boolean, description: Whether that difference is a minute or more.}
 
     Connector:
       type: object

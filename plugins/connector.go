@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/sitereport"
 )
 
 // Connecting is a Plugin that has connectors, which send messages or events to other systems.
@@ -66,6 +67,15 @@ type Connector struct {
 	Protocol      string         // bridges only: the version in use, as a value of proto_ver; empty until it is decided
 	Forwards      []string       // bridges only: the local topic filters that are forwarded
 	Subscriptions map[string]int // bridges only: the topic filters at the remote broker, with their QoS
+}
+
+// Report returns the queue and the losses of a bridge on this node as part of a site's report.
+func (c Connector) Report(now time.Time) sitereport.Report {
+	r := sitereport.Report{Queue: int64(c.Queue), Dropped: c.Dropped, DeadLetters: int64(c.DeadLetters)}
+	if !c.Oldest.IsZero() {
+		r.QueueAge = int64(max(now.Sub(c.Oldest), 0).Seconds())
+	}
+	return r
 }
 
 // Action is an operator's command for a connector.

@@ -22,6 +22,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/configured"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/sitereport"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -89,6 +90,9 @@ type Env struct {
 	Credentials *configured.Record
 	// FileUser looks up a user of a password file, which takes precedence over a stored user. It may be nil.
 	FileUser func(username string) (raftstore.Credential, bool)
+	// CompleteReport adds to the report of a bridge what the bridge does not know: the version, the alerts, and its queues on the other
+	// nodes. It returns within a fraction of a second. It may be nil.
+	CompleteReport func(ctx context.Context, bridge string, r *sitereport.Report)
 }
 
 // A Dialer replaces a [net.Dialer].

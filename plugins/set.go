@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/configured"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/internal/sitereport"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -39,6 +40,8 @@ type Options struct {
 	Credentials *configured.Record
 	// FileUser becomes [Env.FileUser].
 	FileUser func(username string) (raftstore.Credential, bool)
+	// CompleteReport becomes [Env.CompleteReport].
+	CompleteReport func(ctx context.Context, bridge string, r *sitereport.Report)
 }
 
 // States persists which plugins are active on this node. A write is durable when it returns.
@@ -470,6 +473,7 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 		SourceReceiver: s.sourceReceiver,
 		Credentials:    s.opt.Credentials,
 		FileUser:       s.opt.FileUser,
+		CompleteReport: s.opt.CompleteReport,
 	})
 	if err != nil {
 		err = errors.Join(err, e.sockets.Close(ctx))

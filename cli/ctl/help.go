@@ -43,7 +43,7 @@ var tasks = []struct{ title, commands string }{
 	{"Control access", "auth banned admins apikeys certificates tenants"},
 	{"Manage sessions and messages", "sessions subscriptions retainer delayed streams store"},
 	{"Change the configuration", "config reload listeners plugins export diff apply schema"},
-	{"Connect other systems", "bridges webhook rules sinks schemas validations luahook dev"},
+	{"Connect other systems", "bridges sites webhook rules sinks schemas validations luahook dev"},
 	{"Run a cluster", "cluster"},
 	{"For users of EMQ", "alarms broker clientid routes"},
 }

@@ -400,7 +400,7 @@ func startNodeWithAllMetrics(t *testing.T) string {
 		"lua_hook.dir":                     filepath.Dir(testkit.WriteFile(t, filepath.Join(t.TempDir(), "idle.lua"), []byte(`function on_message_acked() end function register_hook() return "on_message_acked" end`))),
 		"schema_registry.schemas.any.type": "json", "schema_registry.schemas.any.source": "{}", "schema_validation.idle.topics": "idle", "schema_validation.idle.schema": "any",
 		"auth.http.auth_req": "http://" + testkit.Address(t), "auth.http.acl_req": "http://" + testkit.Address(t),
-		"bridge.idle.start_type": "manual", "rule.idle.sql": "SELECT 1 FROM 'idle'", "stream.idle.filters": "idle", "coap.port": "127.0.0.1:0",
+		"bridge.idle.start_type": "manual", "rule.idle.sql": "SELECT 1 FROM 'idle'", "stream.idle.filters": "idle", "coap.port": "127.0.0.1:0", "sites.report_topic": "idle/+",
 		"listener.ssl.external": "127.0.0.1:0", "os_mon.procmem_high_watermark": "0%", "os_mon.mem_check_interval": "1s",
 	})
 	p := testkit.Start(t, exec.Command(testkit.Lacewing(t), testkit.SetFlags(settings)...))

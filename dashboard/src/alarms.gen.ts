@@ -37,6 +37,7 @@ export const alarmViews = new Map<string, ViewName>([
 	['script_errors', 'plugins'],
 	['sink_conflict', 'sinks'],
 	['sink_unreadable', 'sinks'],
+	['sites_behind', 'sites'],
 	['sparkplug_birth_refused', 'topics'],
 	['sparkplug_unknown_metric', 'rules'],
 	['tenant_quota', 'tenants'],

@@ -985,6 +985,30 @@ func (e RuleOrigin) Valid() bool {
 	}
 }
 
+// Defines values for SiteState.
+const (
+	SiteBehind SiteState = "behind"
+	SiteBroken SiteState = "broken"
+	SiteOK     SiteState = "ok"
+	SiteSilent SiteState = "silent"
+)
+
+// Valid indicates whether the value is a known member of the SiteState enum.
+func (e SiteState) Valid() bool {
+	switch e {
+	case SiteBehind:
+		return true
+	case SiteBroken:
+		return true
+	case SiteOK:
+		return true
+	case SiteSilent:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for StepOutcome.
 const (
 	StepOutcomeEnds   StepOutcome = "ends"
@@ -4587,6 +4611,117 @@ type SinkTypes struct {
 	Items []SinkType `json:"items"`
 }
 
+// Site defines model for Site.
+type Site struct {
+	// ClientId The client that has published the report. Absent if an API call, a rule or a bridge of the hub has.
+	ClientId *string `json:"client_id,omitempty"`
+
+	// Commands Messages for the site that are queued at the hub or not yet acknowledged. Absent if no session was found.
+	Commands *int `json:"commands,omitempty"`
+
+	// CommandsAge Age of the oldest of them, in seconds.
+	CommandsAge *int64 `json:"commands_age,omitempty"`
+
+	// Error Why the report cannot be read. If it is present, `report` is absent.
+	Error *string `json:"error,omitempty"`
+
+	// LastSeen When the client disconnected, or `reported_at` if the hub knows no later time. Absent while it is online.
+	LastSeen *time.Time `json:"last_seen,omitempty"`
+
+	// Name The levels of the topic that the wildcards of `sites.report_topic` match, joined by slashes.
+	Name string `json:"name"`
+
+	// Node The node that has the client's session.
+	Node *string `json:"node,omitempty"`
+
+	// Online Whether that client is connected. Absent if there is no such client, or if a node that may have it has not responded.
+	Online *bool `json:"online,omitempty"`
+
+	// Report What the site has stated at the time `reported_at`. If the site is `silent`, these values are out of date.
+	Report *SiteReport `json:"report,omitempty"`
+
+	// ReportAge Seconds since then.
+	ReportAge int64 `json:"report_age"`
+
+	// ReportedAt When the report arrived, by the clock of the hub.
+	ReportedAt time.Time `json:"reported_at"`
+
+	// State A site is `silent` if its report is older than two of its intervals plus 30 seconds, `broken` if a newer report cannot be read, and `behind` if its oldest queued message has waited for five minutes.
+	State SiteState `json:"state"`
+	Topic string    `json:"topic"`
+}
+
+// SiteReport What the site has stated at the time `reported_at`. If the site is `silent`, these values are out of date.
+type SiteReport struct {
+	// Alert The kind of the site's worst alert, or the name of its alarm. Absent if it has none.
+	Alert *string `json:"alert,omitempty"`
+
+	// AlertSeverity `critical`, `warning` or `notice`.
+	AlertSeverity *string `json:"alert_severity,omitempty"`
+
+	// ClockOffset The site's clock minus `reported_at`, in seconds. The time of transmission lowers it.
+	ClockOffset int64 `json:"clock_offset"`
+
+	// DeadLetters Dead letters of the bridge.
+	DeadLetters int64 `json:"dead_letters"`
+
+	// Dropped Messages that the bridge has dropped since the site started.
+	Dropped int64 `json:"dropped"`
+
+	// Interval Seconds between two reports. A value above 3,600 counts as 3,600.
+	Interval int64 `json:"interval"`
+
+	// Queue Messages for the hub that are queued at the site or not yet acknowledged.
+	Queue int64 `json:"queue"`
+
+	// QueueAge Age of the oldest of them, in seconds.
+	QueueAge int64  `json:"queue_age"`
+	Version  string `json:"version"`
+
+	// WrongClock Whether that difference is a minute or more.
+	WrongClock bool `json:"wrong_clock"`
+}
+
+// SiteState A site is `silent` if its report is older than two of its intervals plus 30 seconds, `broken` if a newer report cannot be read, and `behind` if its oldest queued message has waited for five minutes.
+type SiteState string
+
+// SiteTotals The totals of all sites, whatever the request selects.
+type SiteTotals struct {
+	Behind int `json:"behind"`
+	Broken int `json:"broken"`
+
+	// Ignored Reports that are not listed, because a part of the name is empty or the name has more than 256 bytes.
+	Ignored int `json:"ignored"`
+	Ok      int `json:"ok"`
+
+	// Queue Messages that are queued at the sites that are `ok` or `behind`.
+	Queue int64 `json:"queue"`
+
+	// QueueAge Age of the oldest of those messages when it was reported, in seconds.
+	QueueAge int64 `json:"queue_age"`
+	Silent   int   `json:"silent"`
+}
+
+// Sites defines model for Sites.
+type Sites struct {
+	Items []Site `json:"items"`
+
+	// Next The cursor of the next page. Absent on the last page.
+	Next string `json:"next,omitempty"`
+
+	// ReportTopic The value of `sites.report_topic`. If it is empty, there are no sites.
+	ReportTopic string `json:"report_topic"`
+
+	// Retainer Whether the node stores retained messages. If it does not, no new report reaches the list.
+	Retainer bool `json:"retainer"`
+
+	// Total Number of matching sites on all pages.
+	Total int `json:"total"`
+
+	// Totals The totals of all sites, whatever the request selects.
+	Totals SiteTotals `json:"totals"`
+}
+
 // Step defines model for Step.
 type Step struct {
 	// Advice A suggested fix.
@@ -5838,6 +5973,27 @@ type ListRetainedMessagesParams struct {
 
 	// MaxPayload Longer payloads are truncated to this number of bytes. 0 returns complete payloads.
 	MaxPayload *int `form:"max_payload,omitempty" json:"max_payload,omitempty"`
+}
+
+// ForgetSiteParams defines parameters for ForgetSite.
+type ForgetSiteParams struct {
+	// Name Name of the site.
+	Name string `form:"name" json:"name"`
+}
+
+// ListSitesParams defines parameters for ListSites.
+type ListSitesParams struct {
+	// State Only sites in this state.
+	State *SiteState `form:"state,omitempty" json:"state,omitempty"`
+
+	// Q Text that the name contains, ignoring case.
+	Q *string `form:"q,omitempty" json:"q,omitempty"`
+
+	// Limit Maximum number of rows in the page.
+	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
+
+	// Cursor The `next` value of the previous page.
+	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
 }
 
 // ListStreamsParams defines parameters for ListStreams.
@@ -7633,6 +7789,20 @@ type ClientInterface interface {
 	//
 	// Corresponds with PUT /sinks/{name} (the `PutSink` operationId).
 	PutSink(ctx context.Context, name string, body PutSinkJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ForgetSite Forget a site
+	//
+	// Deletes the site's retained report on all nodes. Its session, its queued commands and its login remain, and its next report lists it again.
+	//
+	// Corresponds with DELETE /sites (the `ForgetSite` operationId).
+	ForgetSite(ctx context.Context, params *ForgetSiteParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListSites List sites
+	//
+	// Returns the sites that have a retained report on a topic that matches the setting `sites.report_topic`, in the order of their topics. Each report is joined with the session of the client that has published it. Any node answers for the whole cluster.
+	//
+	// Corresponds with GET /sites (the `ListSites` operationId).
+	ListSites(ctx context.Context, params *ListSitesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListStreams List streams
 	//
@@ -11000,6 +11170,40 @@ func (c *APIClient) PutSinkWithBody(ctx context.Context, name string, contentTyp
 // Corresponds with PUT /sinks/{name} (the `PutSink` operationId).
 func (c *APIClient) PutSink(ctx context.Context, name string, body PutSinkJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewPutSinkRequest(c.Server, name, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ForgetSite Forget a site
+//
+// Deletes the site's retained report on all nodes. Its session, its queued commands and its login remain, and its next report lists it again.
+//
+// Corresponds with DELETE /sites (the `ForgetSite` operationId).
+func (c *APIClient) ForgetSite(ctx context.Context, params *ForgetSiteParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewForgetSiteRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListSites List sites
+//
+// Returns the sites that have a retained report on a topic that matches the setting `sites.report_topic`, in the order of their topics. Each report is joined with the session of the client that has published it. Any node answers for the whole cluster.
+//
+// Corresponds with GET /sites (the `ListSites` operationId).
+func (c *APIClient) ListSites(ctx context.Context, params *ListSitesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListSitesRequest(c.Server, params)
 	if err != nil {
 		return nil, err
 	}
@@ -17841,6 +18045,146 @@ func NewPutSinkRequestWithBody(server string, name string, contentType string, b
 	return req, nil
 }
 
+// NewForgetSiteRequest constructs an http.Request for the ForgetSite method
+func NewForgetSiteRequest(server string, params *ForgetSiteParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := "/sites"
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "name", params.Name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewListSitesRequest constructs an http.Request for the ListSites method
+func NewListSitesRequest(server string, params *ListSitesParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := "/sites"
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.State != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "state", *params.State, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Q != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "q", *params.Q, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Limit != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "limit", *params.Limit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Cursor != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "cursor", *params.Cursor, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
 // NewListStreamsRequest constructs an http.Request for the ListStreams method
 func NewListStreamsRequest(server string, params *ListStreamsParams) (*http.Request, error) {
 	var err error
@@ -20949,6 +21293,24 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with PUT /sinks/{name} (the `PutSink` operationId).
 	PutSinkWithResponse(ctx context.Context, name string, body PutSinkJSONRequestBody, reqEditors ...RequestEditorFn) (*PutSinkResponse, error)
+
+	// ForgetSiteWithResponse Forget a site
+	//
+	// Deletes the site's retained report on all nodes. Its session, its queued commands and its login remain, and its next report lists it again.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /sites (the `ForgetSite` operationId).
+	ForgetSiteWithResponse(ctx context.Context, params *ForgetSiteParams, reqEditors ...RequestEditorFn) (*ForgetSiteResponse, error)
+
+	// ListSitesWithResponse List sites
+	//
+	// Returns the sites that have a retained report on a topic that matches the setting `sites.report_topic`, in the order of their topics. Each report is joined with the session of the client that has published it. Any node answers for the whole cluster.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /sites (the `ListSites` operationId).
+	ListSitesWithResponse(ctx context.Context, params *ListSitesParams, reqEditors ...RequestEditorFn) (*ListSitesResponse, error)
 
 	// ListStreamsWithResponse List streams
 	//
@@ -29370,6 +29732,130 @@ func (r PutSinkResponse) ContentType() string {
 	return ""
 }
 
+type ForgetSiteResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ForgetSiteResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ForgetSiteResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ForgetSiteResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r ForgetSiteResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r ForgetSiteResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ForgetSiteResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ForgetSiteResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ForgetSiteResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListSitesResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Sites
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListSitesResponse) GetJSON200() *Sites {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ListSitesResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r ListSitesResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r ListSitesResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetBody returns the raw response body bytes
+func (r ListSitesResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListSitesResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListSitesResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListSitesResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type ListStreamsResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -33640,6 +34126,36 @@ func (c *ClientWithResponses) PutSinkWithResponse(ctx context.Context, name stri
 		return nil, err
 	}
 	return ParsePutSinkResponse(rsp)
+}
+
+// ForgetSiteWithResponse Forget a site
+//
+// Deletes the site's retained report on all nodes. Its session, its queued commands and its login remain, and its next report lists it again.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /sites (the `ForgetSite` operationId).
+func (c *ClientWithResponses) ForgetSiteWithResponse(ctx context.Context, params *ForgetSiteParams, reqEditors ...RequestEditorFn) (*ForgetSiteResponse, error) {
+	rsp, err := c.ForgetSite(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseForgetSiteResponse(rsp)
+}
+
+// ListSitesWithResponse List sites
+//
+// Returns the sites that have a retained report on a topic that matches the setting `sites.report_topic`, in the order of their topics. Each report is joined with the session of the client that has published it. Any node answers for the whole cluster.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /sites (the `ListSites` operationId).
+func (c *ClientWithResponses) ListSitesWithResponse(ctx context.Context, params *ListSitesParams, reqEditors ...RequestEditorFn) (*ListSitesResponse, error) {
+	rsp, err := c.ListSites(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListSitesResponse(rsp)
 }
 
 // ListStreamsWithResponse List streams
@@ -40816,6 +41332,109 @@ func ParsePutSinkResponse(rsp *http.Response) (*PutSinkResponse, error) {
 	return response, nil
 }
 
+// ParseForgetSiteResponse parses an HTTP response from a ForgetSiteWithResponse call
+func ParseForgetSiteResponse(rsp *http.Response) (*ForgetSiteResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ForgetSiteResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
+
+	}
+
+	return response, nil
+}
+
+// ParseListSitesResponse parses an HTTP response from a ListSitesWithResponse call
+func ParseListSitesResponse(rsp *http.Response) (*ListSitesResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListSitesResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Sites
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
+
+	}
+
+	return response, nil
+}
+
 // ParseListStreamsResponse parses an HTTP response from a ListStreamsWithResponse call
 func ParseListStreamsResponse(rsp *http.Response) (*ListStreamsResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -42587,6 +43206,12 @@ type ServerInterface interface {
 	// PutSink Create or replace a sink
 	// (PUT /sinks/{name})
 	PutSink(ctx echo.Context, name string) error
+	// ForgetSite Forget a site
+	// (DELETE /sites)
+	ForgetSite(ctx echo.Context, params ForgetSiteParams) error
+	// ListSites List sites
+	// (GET /sites)
+	ListSites(ctx echo.Context, params ListSitesParams) error
 	// ListStreams List streams
 	// (GET /streams)
 	ListStreams(ctx echo.Context, params ListStreamsParams) error
@@ -45052,6 +45677,63 @@ func (w *ServerInterfaceWrapper) PutSink(ctx echo.Context) error {
 	return err
 }
 
+// ForgetSite converts echo context to params.
+func (w *ServerInterfaceWrapper) ForgetSite(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ForgetSiteParams
+	// ------------- Required query parameter "name" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, true, "name", ctx.QueryParams(), &params.Name, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ForgetSite(ctx, params)
+	return err
+}
+
+// ListSites converts echo context to params.
+func (w *ServerInterfaceWrapper) ListSites(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListSitesParams
+	// ------------- Optional query parameter "state" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "state", ctx.QueryParams(), &params.State, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter state: %s", err))
+	}
+
+	// ------------- Optional query parameter "q" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "q", ctx.QueryParams(), &params.Q, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter q: %s", err))
+	}
+
+	// ------------- Optional query parameter "limit" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "limit", ctx.QueryParams(), &params.Limit, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter limit: %s", err))
+	}
+
+	// ------------- Optional query parameter "cursor" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "cursor", ctx.QueryParams(), &params.Cursor, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter cursor: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListSites(ctx, params)
+	return err
+}
+
 // ListStreams converts echo context to params.
 func (w *ServerInterfaceWrapper) ListStreams(ctx echo.Context) error {
 	var err error
@@ -45858,6 +46540,8 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.DELETE(options.BaseURL+"/sinks/:name", wrapper.DeleteSink, options.OperationMiddlewares["delete_sink"]...)
 	router.GET(options.BaseURL+"/sinks/:name", wrapper.GetSink, options.OperationMiddlewares["get_sink"]...)
 	router.PUT(options.BaseURL+"/sinks/:name", wrapper.PutSink, options.OperationMiddlewares["put_sink"]...)
+	router.DELETE(options.BaseURL+"/sites", wrapper.ForgetSite, options.OperationMiddlewares["forget_site"]...)
+	router.GET(options.BaseURL+"/sites", wrapper.ListSites, options.OperationMiddlewares["list_sites"]...)
 	router.GET(options.BaseURL+"/streams", wrapper.ListStreams, options.OperationMiddlewares["list_streams"]...)
 	router.POST(options.BaseURL+"/streams", wrapper.CreateStream, options.OperationMiddlewares["create_stream"]...)
 	router.DELETE(options.BaseURL+"/streams/:name", wrapper.DeleteStream, options.OperationMiddlewares["delete_stream"]...)
@@ -56298,6 +56982,164 @@ func (response PutSink409JSONResponse) VisitPutSinkResponse(w http.ResponseWrite
 	return err
 }
 
+type ForgetSiteRequestObject struct {
+	Params ForgetSiteParams
+}
+
+type ForgetSiteResponseObject interface {
+	VisitForgetSiteResponse(w http.ResponseWriter) error
+}
+
+type ForgetSite204Response struct {
+}
+
+func (response ForgetSite204Response) VisitForgetSiteResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type ForgetSite400JSONResponse struct{ WrongJSONResponse }
+
+func (response ForgetSite400JSONResponse) VisitForgetSiteResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.WrongJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ForgetSite401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ForgetSite401JSONResponse) VisitForgetSiteResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.UnauthorizedJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ForgetSite401TextResponse UnauthorizedTextResponse
+
+func (response ForgetSite401TextResponse) VisitForgetSiteResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ForgetSite403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ForgetSite403JSONResponse) VisitForgetSiteResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.ForbiddenJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ForgetSite404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response ForgetSite404JSONResponse) VisitForgetSiteResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.NotFoundJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListSitesRequestObject struct {
+	Params ListSitesParams
+}
+
+type ListSitesResponseObject interface {
+	VisitListSitesResponse(w http.ResponseWriter) error
+}
+
+type ListSites200JSONResponse Sites
+
+func (response ListSites200JSONResponse) VisitListSitesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListSites400JSONResponse struct{ WrongJSONResponse }
+
+func (response ListSites400JSONResponse) VisitListSitesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.WrongJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListSites401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response ListSites401JSONResponse) VisitListSitesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.UnauthorizedJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListSites401TextResponse UnauthorizedTextResponse
+
+func (response ListSites401TextResponse) VisitListSitesResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListSites403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response ListSites403JSONResponse) VisitListSitesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.ForbiddenJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListStreamsRequestObject struct {
 	Params ListStreamsParams
 }
@@ -58865,6 +59707,12 @@ type StrictServerInterface interface {
 	// PutSink Create or replace a sink
 	// (PUT /sinks/{name})
 	PutSink(ctx context.Context, request PutSinkRequestObject) (PutSinkResponseObject, error)
+	// ForgetSite Forget a site
+	// (DELETE /sites)
+	ForgetSite(ctx context.Context, request ForgetSiteRequestObject) (ForgetSiteResponseObject, error)
+	// ListSites List sites
+	// (GET /sites)
+	ListSites(ctx context.Context, request ListSitesRequestObject) (ListSitesResponseObject, error)
 	// ListStreams List streams
 	// (GET /streams)
 	ListStreams(ctx context.Context, request ListStreamsRequestObject) (ListStreamsResponseObject, error)
@@ -63123,6 +63971,56 @@ func (sh *strictHandler) PutSink(ctx echo.Context, name string) error {
 	return nil
 }
 
+// ForgetSite operation middleware
+func (sh *strictHandler) ForgetSite(ctx echo.Context, params ForgetSiteParams) error {
+	var request ForgetSiteRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request any) (any, error) {
+		return sh.ssi.ForgetSite(ctx.Request().Context(), request.(ForgetSiteRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ForgetSite")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ForgetSiteResponseObject); ok {
+		return validResponse.VisitForgetSiteResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListSites operation middleware
+func (sh *strictHandler) ListSites(ctx echo.Context, params ListSitesParams) error {
+	var request ListSitesRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request any) (any, error) {
+		return sh.ssi.ListSites(ctx.Request().Context(), request.(ListSitesRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListSites")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListSitesResponseObject); ok {
+		return validResponse.VisitListSitesResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // ListStreams operation middleware
 func (sh *strictHandler) ListStreams(ctx echo.Context, params ListStreamsParams) error {
 	var request ListStreamsRequestObject
@@ -63885,927 +64783,949 @@ func (sh *strictHandler) PutValidation(ctx echo.Context, name string) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7P2JdxvHlS+O/yt1MHnHSR5EkdRiW3Pm/B61JXqxLEWk43fG0RddRBfINhtVcFdBFOLR//47d6mlG9VA",
-	"g4sWxzMnFgF013rr1l0/99fR1MwXRivt7OjRr6OFbORcOdXgJzmtJ0urGi3nCj6Xyk6bauEqo0ePRifn",
-	"Svhf90bjUQVf/rJUzWo0HtEro/D2eNSoX5ZVo8rRI9cs1Xhkp+dqLqHZeaW/U/rMnY8eHYxHbrWAN61r",
-	"Kn02+vBhPJLLsnITOaV+u8M40sIsVCPho3jxVNjl9FxIK4rlopROTaZGz6qzYixMI4ranFW66Bstd9Ea",
-	"m3wfxrZ/eH/j8EyzPrrv5VwJMxOOFwtG8eKp/+bo9QtxoVYbxmOaKw5n5lRmOK90vRKNWtTVVDpVCqVd",
-	"UykrLs+NVaKw6pdCVFacNUo61eyJH6wSlRPOiKmpazV1QqvL8NZCNZUpq6ms6/454EDSOcxMM5du9GhU",
-	"affw/mgM+1/Nl/PRo/0wn0o7daaaZELalD00CL8Idy6daNRUVe9UiWsL9Kas6xsXtnelpW2UXdYuPxb6",
-	"ra9PfjPt9Q+Nmo0ejf7jbjyHd+lXe/cIuntD78TubaWnqmdn/cZIB3SGSy/ceWWFq/rPKDWY3SE4QHfg",
-	"3VH/cjjZnKnccqj3jrYFdoOeElOjnay07RsLN3alfVlqV9VbFuZUzUyjtq8JtXWFNZnWldJuUpXwDra8",
-	"kO48Nhx/38QRM+0arRWwg8lFpfsax582tbuJ2p74Hv4GrbT7zF8AKW8Lz+4JOAeX6lScG3PxlRXwrqis",
-	"KC7V6QS+i+y3Pfqt90RmVZaNzXFdGEKh1XtXiHeyXoZRLhr1rjJLKxbyrHfvudEeGjx8eHhwP0uFpZpm",
-	"edRRWVrsfVapuhQFPVcWwFWVnJ6LubJWnilmwgu5qo0sxbm0QooLbS61OK20bFaCaLBv3Nx/Ou5SzSTy",
-	"qpmsrQqDPjWmVlLzqGu5UuVkVtXZG+NI0C/QOZ1ks6imwmhxeV7BTRuHX9W1OFVisTytK3uuyrG4rNy5",
-	"WTpR/IG7uXv87Mmr758e3y32RPEfhSiNskIbJ+bSTc+pbUtc41SdVRpbEMUfeq9sHnbPZj188ODeg/FW",
-	"AcOvgR95Zhme4LlNru7wbC8ZJSf9eoN7V00VymHts9/pjw//sMP+FBv9wap42utqXmXY+Ev5Hi5noZfz",
-	"U9XA7BtzaUWlaRU2nCNqMEuOD/bHozk1DFx9fz8RAg6yQkBtphcD2BA8BuNR7+V8UUMjcrGoVzfGcPJS",
-	"yN9h4sLARYM3CzxFfJBnLCorZF3jD3awRLLevZlN6so6pVUP0/O/er4rLX1VovhbOSugUSF1KRamceMo",
-	"Lc9/ce6Rmy7EwTff3LtBFm1mPaJbum24YD1dmnLXLn/JcbFFo2bV+3Bd+eM8DioMSkxl2Shrx6I60wba",
-	"E1Np1Z4o/lwQh1JWSL0STr13e+LYycYxh6rKR8VYFNDYowJVDW7rEfJ5q2QzPfckIh3dBXv0wn99f/Ty",
-	"WexAvZdT55/bpmD9soW7rK+OddKpPiZCPw4WGXAVj/EdarpRcr7hKqG7g35PaM8qbU1j7/7vu07NF8Xa",
-	"0YEduzw3tRLUw544ErV6p2pao8oKo5WwCzlFSaNRs6UFkj9VU7m0Kjx1Cf9KLZZa2alcqFIU/7uAp8y8",
-	"/1huvmHu73/7cDsP54XZzr94fi0Otqildjd2HnkoZjazyvVIy3yjW6Jt6UStpHXE2+jFvsXiZq+j7vEA",
-	"N6k5YXy4sZeqUUJOp2rhVPmRVB8e5CaVY9Mgb10NcUpL7QYQHD3YuTKnc+UH1KY3enpHinNmMVSsuIIo",
-	"cbijKPEBBm8XRluFNq7npjmtylKhZQnUU6XxWIDcUE3RqnT3Z0uGp2Fc8bms6mWjqK/1KxqsJXhBN8DQ",
-	"ggAs69pc4pYEa9be6MN49L1xz81Slx9reI2yZtlMk5Gp95V1OJY3xFg/3lDQgiMupRWN+llNUY4B2UUb",
-	"dw63M+hI03Opz1SJAzwx5qXUq1sY4HgEd/7dRS2rzvtdgl+fijFiDlLDTFa1KgXaIK2YNWZOHIAlhT1R",
-	"vFGuWd05AuZVCCtXcGUpLZwRrlkJeSYrIooftFy6c9NU/1Ll5zXZJ40qlXaVrK2QjRLzylrYKdOIy8bo",
-	"M7rbvcoIewkkf65kqRpR/L87R8wi7yQNFSTLwoOg5ITr3DMhXJIfofWPTZmVFZV+J+uq3KNrgV6H1mEi",
-	"1h5pe0mi0KKBc+0q4joyfK80cKqfRnj+R9CZRnUFBFA1ettl7uPR+zvwyp13EuVCC+9SL0fcAn16Su3Q",
-	"hxfc2ofx6HSV1xz41PO1UKppZSujHwkpFvXyrNJj/P7oyXcgvin61CxrhaqgFM5cKI1KBvwwk3V9KqcX",
-	"wirnKn22t35JAZuu68qqqdGlTWiLbgR44PJ8lb9R4u3zE8xn7Jez02ZcPHMK3APapG152qzeLJEcwq33",
-	"KyvsFq+Nyqk5LO2v3ifwaGSXp7Bmp2o0Hk1V4/Bs0O2XGP1Gi+V8cTAKxrN4RZIWNKrlVF1W+uz/HOzv",
-	"wf8fjsYjWEf4qdJKHD4SvwINjOFG+DDC67Oaonnn3d3/GI2jS8X39eEttWBHjw7HI6ssbBxMA65GHvXC",
-	"8XfcnkXpa6mn52p6oUpU0WC+b8ejS9noSp/hpw/jDt1OwW60XGw7PseyVk/oUW+/Hsf1XZNHggzAj7DI",
-	"ZJY1cEtLgpO1e6P1+zxsVY6mZ1VjnShQeiigJavsWFjToAy2ilrg3ihpZ6NJHgfynbF29CEMRjaNXMFn",
-	"LZvGXKpyfTRxirNl485VI1obszZha4KIVjVsFtsTR6cWxlvh941CBquNVpmFAT5xZu7At3fsRbW4Y7An",
-	"Wd9ZGHimIbIEbXmplpuHvNSlqqt3qlFllGpbijRrCqjQtSY2ZishK3FzY10611MlysYsFqq8pck1Cs6p",
-	"Kie1mrlNc/QPdsV2HKZ1ciVOlRfQaDv8CswNeJzwAI7F1Cw1ENdyAZf2wf54f3//tqZGR37DlJZ1mAb0",
-	"6ppKlf8p9oMlFw/9V8jPe85WZCb93fhnkp6Yq/S02eZIGxruOyGnStilXShd9vXheVx/42Cstih/NGqq",
-	"NNhbQLRtWaAjjSpdqRLXjc2+7Tst6XmNpa4NAb6m9ssKJVlB+kiJolHVhCOVik8sLLYcjJ5frV2sXbYU",
-	"Ofqvg9/q3LKBECIb7+5kWHU/NE+iyQDW12fbHf2GJC2UmcqyorPwOrmT2LPRXuS/VO8U2oTMTBQgy4Jt",
-	"7p1qYA7eTAf/yrqe8HwKJIbirDHLhS32BOrw/qOYSi3O5TslpCj4DixaSvOvKDKPHo2Sy3vvn3q0doMm",
-	"XW73yM3nRtNq0AW66+ULb9EU8hck6U7IyugxVjUG34d/gbeeYCtrNDSclSWuB9bqD0CP32YxwBHujTr6",
-	"/xYDwJg3Kuu9J44ZlmDtjADdbFsScKrEPWOiyxlDrTNwo/IT3C2K0MSi0TcIp+QrK8AJ6GXvve02tJ4j",
-	"hbu1rozMFazoRnbJj5xXC+ZdeBjIOrAgHSy31N7+tLaQ4fLatJLfVda9wQe77MjbPZm/+Am83Txzuz51",
-	"peVpnZN+fjxXKKYxzwX+DHwYtkOgWqnIs0J3CB+eP6IXZQ9ddXJaF3/aG637XJOTtYPISVuXkzl7qZn8",
-	"2MHFot47ctd5ccSQC6+W1gU/3rqyOewEO+NkvYmAPHsB2kFHR45gOrvsrxFqfBw2q3+bUTBfV7ZD5JhX",
-	"tlNdjm90uKaquh6ocUNHx0kj8Pl1aAg+/YiNfUh0xe7iPIebi4VCr4rM5UpcKLVAVx1pPakbw9//olQg",
-	"/ljYQ6mFeu9AJ6wF6NxKl8BDjI7bjhYn2AUJ/52hnkkd5gm0FcSydnYTzfbXzMve27f2Xp+i8Rzs9S1p",
-	"j6wLkdGD67RPCYGF4rncnpzdf12wJKd0payo3J54Nl+4FQxBG3og+g1L8rLuQVilNvh94RWkOWoYopBL",
-	"Z4px0mDuGmKTQG5M6TKKNGKj9z7L8+jh6wOa37mqcxuLnjMb9A1Sx1MJ23VHHFXgdDerPsl/oDQ7dDLd",
-	"W4Zcz2kgR6T9cYwWpe1gSokHvp9NvWGSarMpOJZ9Xn2tYsSNt7xRhEyP5rZZyIHGjKaGY5TO1MznSju7",
-	"l3UppSuDQ+VONk/zGM2K2fu18QIXuF9Rw3nErHBpHXpI5srJUjo5DurqVzYxQTJZnS6r2t2pNLcG/AKf",
-	"DfOSQWzy/J+7GI3BuwszwTYmrU3bxP5hZvZ5Y+ZPQkPhq+fUIn5+DM2+0KO3rTX5R5QJE/0BDLMjqTVS",
-	"GW7E6NHoGciAFAEkzpSzyO5AGGSTEM8g6kHREIi+wUejw/3Dh3f2793ZPzzZ//bRvf1H+/v/PUrk0sN1",
-	"DaWHcCwHlBTQcjFGjsyGBDLPSyfUO1JddcKklxbXfojnMm+e/vEcHCglXYCksmS5WVi2DD/gVeoX8yob",
-	"JPFGuWWjOYxYk75u2BSXCuJ2T7xAHqbREaUNxYVkr9Rh1ppdzjIqqJVOJFRL+u6Zgmh0ILYJNDrxeu+1",
-	"5LuKLolhm5goPVtEPP8k9zAmc77fyCjh0/ZtZjV8rDIC4FUE7qTFrdYRanbz6GzX22C0xWAtlzoIyOdQ",
-	"Vmdo8xg9mB7M9tVD+e3pvfLrr+8fjuipjBvhYNRyAjDXTRhdcuCjv+Anf+scjIP9Ah1RaMAYg7XLLk/H",
-	"4qd/ovvhfy3v/sc/R28/gMPNv3k4zlk+0CmRGcUunfxTd2wp6SS2+SmS1e078yEgzycPoJanStJtned4",
-	"3YOZHGrl5FmeVz47kWdkE6+cFb8sjVN2TIFgukQm+mJ25yVKgNc5lsHGOIiwwfSYEmRGmwxsaseTkmvL",
-	"hqt/WBssKgyw0DDXsyvtZAjpS80jmzjSeqO1dMo6z/7ZAhP0MiRdYvDqHf7F1v49cQybWTncz1NpI6ul",
-	"rZfrl1XC1VOrbHtMb6LhXjZKoH9ZnC6dWDTmVJ7WK1EatL2UhkLa6GqikAAxVxzQc1VTL23DOOXNsB9Z",
-	"cy4R4Dg9b1vY4BEaT8p1Jk1rVW7Wk60nAYqnqhsly5Vwa5t4pfPKhEQd+AiyfonjCsc0n7yUmtQwW62Z",
-	"q7LT9U0dcNCdKn0WvROb2ntND3+Pzw4WYv4znh6aHdsuqmaTq2mHE7r9PF2R9CPFe2LcSPTttdxC92wk",
-	"78j8CdPAS3gnyf9al+naldkeS3cXXszEolFWaTdOKDOJthVLXStrSZJmd+/6tm2yW7cE+C1ZXztIrtm7",
-	"5MjHtBpNB3685VIRpIfPKwz6uS9eVo+3q8l5/RjGDnzrjrSjRymJ4C/Q1NSF4Sc/vzEUVLPVF9ZLYIfJ",
-	"MTv4dyGAjYwlcb6Q1iec2RM/wu29P44eGGBh8QR6ovABeVvdMTkek2cXrnqnHkudsWHnBVmi2VOpMUhy",
-	"imm7nVgKipVbaswku74izn34frPSVuutDBMuK8uGtM2OF5iXrK1hj0tJechsgfN+8h59W0nb0zt9sfnm",
-	"eyz1CTz2Ycwx2OscJFliGimJh+QPs8MXGhMUt8e54a/+6TC/9lqz+pwsbw+VmeaEF6E9qb9yhAvFKCNN",
-	"VRiFOatU+UhIK2BHynmlgw/dnTdmeXYuClOV02IMYVVSi0IuqsmFWlHaPb3Hcc36TNiVdWrO+fDa54+6",
-	"xtTCmumFcuKPxdSB/0wctaJmMY9UaqNXc7O0RWrSg8ZG4xGMYjQecfej8Wjqavjs3xkaUQlr9AM1iX+/",
-	"onbx76NF9Te18p+euNr/eRR7gXWGdfrB5sI/G1NvJcE3htUqmdMRnjdKcRrSC+fNT2o2U9Pg2INOtlr9",
-	"k6h/rdcf7hBhCudg0MyJo8tSmZ/99e0xYR1zCquplZ3Y5WKBUX39/AQO54qYudIz00wVReCDEQ+cNW5M",
-	"2VkFkjdFfJwqIa2tzrQqc1ymx13ZHVJ2dYiE1lZmG+dM/NUZ9YZYzzZedaFWV+VVVdmmmUVj5rC8S5t7",
-	"ut/7vwP542pmplTXtH1eUgMYDVHAV0VIGatKZR0/MB+sRYWDd7Vglr7Ys5OQOz1jv5gziUcHdqWyJGK2",
-	"r/AqnG+Mr8Qnbt/5he4uPuvtO8bTIO9jP3lnVZ5AwSisrgmht3MAUKDTS1CQdjsB8A506G20PSdiTVQm",
-	"NeGseqf0GD7Ml9YJ9ctS1jiAF09jArU73/vYh+eNWoD9mHKS8Zkx2rDo9JSGmeKpASNWo/w8YLxGe5d3",
-	"NZuhc9dHJsKicmTMzkdtLt+/oOcpmZI/HKzz+77TFabkdjxmWij02NeVdaJREM3LusvaOdst7TOd1b3D",
-	"jOVhXSvs6n54io7VtKFMzfZJseH7QLkLae2lacqt9zi/2390r39pYzO/pRt7WVbuGcHIXHtxfFur4RFd",
-	"TyiaK8Ru32I413DvVpzHhqCr9Wswxevq4nJF4aKF35VjkdeC3BIUdpRqF2Nm222XNihBsOtle3RZcZnH",
-	"NBmiYkY1DF6jFMDMXfLapwf6CZBuhgw7Ad7hcB8pGjg2VoGv4P3KEwU6suZyel5pJew5AnjEeClPU20d",
-	"7DoG7x70sSR1DgJfQZUdc+YIMiQr5tJeqLI1MilKVSvH9qMwgtGjEaT07b2Rly8p0mCX8S2q/OiAOsKu",
-	"40qXj0Tx7hDjx+/Bf73jlUAegDtdy4P3aYMtMA29xzIGuxMT1b3Bb/N+hci7S2lD5N3NbBlm1mzO4FmQ",
-	"ZYopLISYVRbhv1bCLudzCTmztkNgttJndQsx7srRgqppcjzpx3PyUhFX9FzHkImF0kuuQ0Uz01zKpgQY",
-	"p144rP9357l/Cv4qfNKt93rR5JOELW3QclvNrjm4nIj8g65+WaqELeMO5QXhawD/rTXWwbfMWtF/3WLQ",
-	"HJ2w3I4nD5EKRGx3b9S9KIevFDuUNhtFiZYrK6wRM9n4NAIUhYxGI7WH0+mIP7ukzVGrQ0YylRy9JyTG",
-	"Hy8X1+2a0RUHQyPuphNZlcEHem0sUoJXy0xTBq7iU8gD07g8r2rV3gveuRbr9XgnV+YlfciKP/oLSqId",
-	"3Oi2ZEIxxuATnESz5/VDv3p8D3zahGwaOIFoAKbACTO98AHaniAHopes2SH4SQ7I9bCoiayVROMyAfXK",
-	"q2964DsLYsMFB6EmOAYsHgGRUdxBpe1yNqumFHVesG+F32QWf6rOpB5j2Ib3hMNRXSyI70M+aivAhG/a",
-	"CpkZkF/Zyffzhm5zAQuJFwjBBVT4Bw9iqH0bVuIVtIR/PffN4aenvk389INv+MN49FhOL2ZVXXdsOjya",
-	"RwjF4qbn8PeDQ0zF8jhD8PEA3Rb0M8WlHhze2f/25ODrR4c+LhVQYEaPDr6+tz9mdJ7k0YOTfXiOH2Ug",
-	"q1Gz1JomSqg8CWQS+25CC4cPT/a/8S2s2Z623N2nPHm+vbP3i1+JNbibkLGQRnHjDOaovDXoWUmlgyG8",
-	"BHLnpHWTGcNV5LUt3IKAtYGzDHh55KD1eBzeW+jTmMHPQ6MpstMNu90735jwwwT9/M2rl2Jay66g2j/D",
-	"PqiqBEjEhuzsgFBF4TSnSmlQhabK2sFLupAe5WadEKRgcovkUFlxKatemItA8rnxA2OLe2FdHKufGvp3",
-	"SGUjBFNzhtrgqXKXMLkCTwlnryK9F8MVADpta7Y06sxnc1PezhjFZ2Be7/j6t5W+sAOXNKB5DRtXwKjz",
-	"TC+e8dJoFRngMG7n2dab0Ir/5im15j8yH3z7IfKS7WhtfGqcaJQsbd7j5n3IV7gAAyQfDWgcQMuo0XHE",
-	"XPOnMbkecINzV6Gf8WuE8O7w8y2Mdzeuuun41uaSPDTwyJ44MXjfgeabqEhTqacK/vYnbiwW0lI4BlP/",
-	"2JM+HQNqr8jS5uYAlB3ptCc24ARFw9KTCcGkj4V6D5d99U5lAQ4hCukrKwoOsJhISFqH6fg0Fk9mKfKR",
-	"aDNa2agoPsQIRotAlWbWvsbgYfKCVHpaL8sOf+yf+EDZER4z88r9SzUmb1mk1d4SIBVkDqRa3Rs/eqEW",
-	"blIbfZaHnoQIDVwjYLNW0IOEbWZpnS+UWhBVoVdohV/CR4q1uJZWc42wy86abQ869LErCftMU9gSH361",
-	"mHjD49sNm9wi+cfyJjIsfJzTl5vQjMyW5ABNebh1jb3anTObs5vYVOVZJknw06cc9PklGepr6+bTzI79",
-	"061EgVyOIPIsfEdUFphmBc4djDAqHoG2yRxzQg8BsDgE5xWPCJiMswbJi7BktwPlDyr9rmqM9gL4rJZn",
-	"AMJHeGf0PrJv/Nxpgdgtto7eebKXpHqaXFQxv5DaGCqu4EQgl/Do9YvROPnMuYXxi9fcbg9AQojlD5vT",
-	"T2vHyf71GcbSoMyH9765Px5iKqN9WduDC7Wyyd2mPEJzQc/vASjyHuwms6iiffGREY78nfQLJ+0Bpf8Z",
-	"/6+gDA04pLhdbNIGXDri9S5pYxzjV1VwuTA+SgfphX8dPRqdL0/3+Ie9qZk/AuzsUTDHwhMe2vg/RigX",
-	"OQMRtmykefegA6Kzd7Dn0d4gElbqEl4kT3K6EQ8ODvu3MWlvnX38YmwuK683pTyg/4d0bT6KAUEB/es+",
-	"4kzNjYNHzAXh4m8JaeS86V/MJro8Yfif9kTyyLZHmm505Ms0UF9UgSmlCaEP7LsQbXyA6/OzNVd738nr",
-	"iDnYTHva0VTVY6jIGMtdX6YJxjMkefetzRJSa7PU053S6kE3v+jz8rUa97jHbYflAA89GrtoUv0U8gM6",
-	"inMREp90B68tJsUGr5h9+nhpVyf+YHeC/VdZQnkjHeorgjA02wqBWZ7WiTYQgTq9Feam2tulDoczi3Yt",
-	"jvWDfC77TGOtl7+yAh/1LftZjcm7sY+IfgNnENjpMA4YFnDMG7NxN69PWL6la9DWE4Bxq6scb95tMKEh",
-	"iJXKBgwpWa62hQlBVyiIAaePrlWQZReDYoGol/GQGT+vgpuuPfFZ9b5Hc6Hb3HsSOHeGC0G87wd6YbrY",
-	"4AKaATY4Ji8902dAx70+1J5rQWLMuCq5Ngnj15BffEYTFfLUy2hUhYF9FrtdFdZJtxxODcf0eM4atkyT",
-	"8OYhkgBWf+O+IYFlNg0nafsN/4G2tHFMX4MjHNeIJrMyZx6WreOQsmq6bCoHSRSFh2W38IHXn0JQQjCV",
-	"zdvosxGqPqnDhgkm5TiSBAvxnXSqEY2qlbTKIkyRLMsIvZc13V5hm8cjV7m6j9IxfPZUCTQrbSb2nPuQ",
-	"Fth3MY5EFPZ+I90chymtSZuBNNhcWc2wPow/OOfS7olXwKYuK6qkGFOx8FlSIKcIboQZ3WpalYrZgdck",
-	"ieRSsy43AVMhBjdQswxTeu2bjPTp2w7f/BA6iSvhe/sw5ps4F/h3Mcn7jN+oqdKOfB7OCDmF9msFUnqo",
-	"IhZQfeRZuIhNjXH8S528EfwjaZIbl61ECkmRwNfjkzC8RcyVtMsGPXAD7/UhcXq+uFImXoBR3shJVVek",
-	"eUTP/cG3h4AIvvc1aHj37mfjC3O3wdHaWpHPJi5qpYVfi2ETvRYEHGM6b3ALUshh5aHbvDlltqxrGjse",
-	"Km5nnOTHM9zkOMU1NkbUsjlT2GrlmIRYzSEkHE7qxyacvFCaZDqylClgKmiLxi8Y65Y8+AP9W5XeMNlQ",
-	"EG93SbjSs7o6O3cbWkcSgzAD4B8r5dJz1QPLCabybRz6b2rhwPRem7PgZu6HeovJLakz0z8ffZlHaHjn",
-	"RysQuE3jlO7xps/l+wluT3/9GPxZ1GiU6jvmIZJ/fSV6wQrNctOah3iz3VUbsAFNTca0/Jp/Qf7hM6Z3",
-	"ZiEv/35yIh7s7eeWs2cpo027zTV6gBrwoUmP/nhc/Suwok5rwIPwrc428RZWlhIxBh44GgW+MckdvmPi",
-	"dgI9dJluxgKdaRacCg0MppEuehLYFEj3tT1vKn3Rje7q32IamtGTsrIXOyx3dOEZLeBdjOnbCdUy9N6w",
-	"QaQDi92YS3fe2h+8KgOjitQsvldnErw0a7u063I0im+Lzcgh4SlvdkcO4hTc5Hrp+qixp0xYCE/j4xKz",
-	"xkExhG+S0zMwJqGLW78+mP5a6W2K50FxVl9a4m+t136W2/H86vSmw6bPsaxVUmeIugUzRzqVvpsPo9Rg",
-	"D7DAwWYy3HpgO1J56o/0KJsJsmYXWJ4YV3IbRhEDvhwRu26RWlagx16PpnnTeF/CSnEqdUEwBDGx3ib7",
-	"CD4jpcsJr17yLPgAGPkmw1q9eH9RTcHKeSopuTI0tC7Tp3JZH6K7r6AC8rWD2FBIlsLtp/LDlY04HsUv",
-	"HDCBMSYFbikVHtpiBo6ZbVRxravRqveLIB6uj1Hn673AinKdzMoK3wTMBNSp7eAh/cDDuesB+3HqvcNM",
-	"Ggh0o75DPQAGlt9cTzMFmshZweG3JKSeY7UZHYzhM7YVOB+PkiJJASH/4TpC/lPvWkMI1FOpe+X+EAzj",
-	"gfPvHTy493AIeH6IzNqlLmh69EOcbqCRbUcVY7TWM+X52/Uh9sVg9pQZisr3Ke4YRiqaBgXHJEgkf/1s",
-	"Kyvje2I1vQPlTZHTDfDaJcXnVHO1J95gJkvrGU7Rmg+ILegLkMsvblLSr4ugWG7d52fgh3oCD8Ky+yqF",
-	"66uUmDE3W2umdBckNj1stH8ST5WTFIEl6/rVDBEtt1Mmwld2uD+HcE7Y1JUp8myOxWGUlULec0uDhXuR",
-	"WxKvf3j85tl3ebpBQZgF1wHSLj3OOsmA56cwsVk1zUqBx0tcxE4p5OSVPLguKPcTjCTrUfo9PPvAMVKQ",
-	"VWZ4LITQ7wLeaN7JOmVlHQXCiy39Kf39o7hQaiFh4OsD+ZtSizv4W24QESaStISysohM0MMnkqrd7UyN",
-	"R266eEQYrvs+fiCrCKemgMwRg4htjNXJXoEL1WzFQ02XElNa/Ct5hCV+dLJraO9yoRpfR2W9VajBMOnD",
-	"t08NDPBgYlfIKf49jv1/tW+OPlaU0Htr/bozTym/s1PjdbayzsqiLfU5BMeo1i0fRF8vLPrPxB6jFBys",
-	"rtsF4rgS1O2rplRNu9dUPs/FEN7CKI5dYFZ+FLKuk/7pk9GMPc/624YWr+0mDZfFx0vR7488PIGvO+WS",
-	"bz7skPHs/+Exybohtqu8OgAaYmbIzZJsslIH4zhek5irOEekDSk8awxxnUlVOgrMNQulbaj5m4SMza8V",
-	"kzsQeI1gxOjh7JKlVboyYpTGgMW+mBxLZoDaWDJHURloriYIVt21kiHivwQWCRHWAQvkSiHkBee7HEGB",
-	"ff0RbJGg6ivr1TuKjfTS5akpV9daypuJSt1hiDuHre5acAor1dHeZZw9ycjGAgvxhHQuUfgtL66xpN3g",
-	"hGUW/j6DGfOEOK3J1Rzu812ll2dl8xGzoRp4AEef+p7Aqh/taz7sjlAC3qlG1v7wK5skMhmNtkdOA1uH",
-	"JoD00e2FuTDKjOEEqUS47ZpaxknCHSfYFbD0BdeUAT7E9R1EqWQpauU6idwtKVeWE35ifXBPk/eJ2/N6",
-	"dgAH4Ctfj6kuo4M9Lzxud6dFZxgwkjH2wmJmS+XEpaG4kWVdDxSRe9IiT3w9VyqgSXmFaTmjmIDXKGtq",
-	"cJegxJTdb3x7It1wQTIG2fbVHerEcXknI1Oof3+3KBZmTpuS5qQopZOn0qoY+OgvLetMQ/HIao6GJ/hB",
-	"FK++F09eff/8uxdPTsTTV+L7Vyd/ffH9XwqMcl6xpRVEBsriKYCSimtaZLf4LK/u4YIS7dsrWzLv+Bs8",
-	"jO5FpzaMho90gkbCm0jFd50REsQD1SSYEHgccIEoEUqrS4QbHawa9mY69DsN0fm+wRuR9c771PnhrojN",
-	"zkmc89UckxScnjvp3m8ZEZNbh2lplX1EsgrB5OBf9ylCiWLdC8ZVXrsUUtgl33o7PRloOrrmXFUDC1WX",
-	"vnMQoKbnxirdF0fX50T2S2YaD6YTzDi8R6bZwa8+0DVqbMKUQtfj6CAdRp/+iA60t1hW/oc8OsjI688w",
-	"23kzHrIdopxbaQvbolKRxQR0SnYg+TxZr5umm8GzT9Ys1VprepGUVdRbw93SnVReAeCF2O5ZGrSe/1DN",
-	"KVKTsXkrJJr3W3kj3XzSg1ZV3MNtnpMN9QR9+oeB8wrEimBcquu3yCYD5S3/G5fwb3x5rA8E9lwUIAhj",
-	"IhCqkDMcTyKyCZDg8eIP0qn1xVJQHGkH1hH/GI1Hl+p0cm4w2QCy2n0tv2FBdTDmx74l+PCjOv0rNQaf",
-	"jivt/3yDjabzTaweLZ+jvJQrj0Tin4Vpg1W/0mfdmqCpGIwRhujHAHskbBlJIRzxxv5H9Pnp8hR6ad2d",
-	"zVLb9Ib1JdIrwsWM+sE8jeWqAAeF0DPL3LijM8WrFYpK2pASCxx8g4c0Zv9zo/QBFgkPvj/IPCU85ziU",
-	"oWGRfqgRICB89STtMR516jrZRz+GdGt5MLF5P6qUBPC4r1MAzKpAxBi80Uva9aWL6w63FC0fLR2kLi6b",
-	"M1W0fM9r6wr7ZJUrxFKjUgcGJCWbusJEHejejoU10SfbVgQ9xKtXoiJgalfOZrLEiCROBKK0O1LUUAzO",
-	"qF0IzEgECWeRxIPYCxURbcwl6FexQMNlyBWFl9jX6sF24NSseelpab0EQ5YmVOXTSIhcrtR/woCwyRB7",
-	"ytObSt32I+6JolROTV2sDDWXFyp226pR+V6VoghyWBFjYmhw4AXHwa3JYlSHQpx426Kt3vut5HgiZpbU",
-	"aetseQs3LAdWQ27OqL4AYUrAJnfCEsaj9pxGGBY74TsTf66TT/BbelnxA62vBoPyV0Yf84D9J7MIH17z",
-	"4L1rk6bAD9JE6MMzXR6H2bCXGef0D9W0vj0qy+dhJv7BuvvVUVket2cYHm193zr31zdP+5auk8UTYa7W",
-	"hxPghHswhrcHLqQBUWtPb0RP7i88EAaQmw8YYL5DRrJjCRWvi8G9ivgjCU8arpiBU3hAztrmfLUuyP6D",
-	"v/398OXX/+/Hx/f+++n9v54cZd/Ri5xO+NzDW16ME+Z5IP5WPQ5jkavayDItfvaVFdgeaiSPpVUP77eW",
-	"AGTqqyI1YgSM7XL9HqxGHNlG4KevrJ9ASBxAbQo+wB0hrfi/x6++D6ZlPx/iqK5Z6qnkIKOH92FZBk2U",
-	"JfPhAnYMEorbup6DS/cip8nyBB+h7Eql/ap/qTKPMEVKzWQQhV8GWWs4XTfKl7DPV7bdTnmxVvqiMeVy",
-	"yrNszGV27231L7U5uhgYYq2civufqs876Ti1mcqaq6QzoaiYBaeZojgHodexnK2fwICFbtTepaR+T5oE",
-	"HxY6Ej8vxWZe98Rj43Z9T1sgc1O5KzGaNQrxrqO2Vw7wLVJnm8d5rGrVE2X5rEKJr6hKS0YjWddtxIc2",
-	"BgMGQP60zhvXS8FKgitcJ1yOoczB+z+8P9416PHDxplf+7KPTX1szJwhYDhlx+8RSuveiFP6qZqaUpWv",
-	"++6DI3FaaYkovPhE5PrHC9lcAPYKUdLUnGlgoh6jFM8eXQWYfXG6nLV++spS8VUP/6pXrJj4jpDoLfT3",
-	"5PGrNzEYSL2XU4d4vErM5QKVcNgr6ktaD9v1GrBI+t4igR4mEmqJwKsUs+r1/zmkGy5kY2HlG4iW41wo",
-	"Xu4udkng99NTxFD9Ge+l0a//HLl/jh4dHuw9+LAzMGayGjGSsqRNuyaq9Tx3pRXWbytYmhe8c/A3TIpt",
-	"zvZsIacX+ZTYnzdE7NplzU6WxelkrlxTTTHnlg7ihKbl+/If0y79d9eZucX9svlrNRA1FvMU/OwacnGy",
-	"M4OzlfmkHXP3Vy+ChOESA8ZP5E1HnXxhLmDPmxnp97QJjICPaMLZZInhg+NSrnmCtmbOAyDd2WfrwmVo",
-	"lqdutqxvrLIGE/gGnnfcRwj8AzJfrMSjtEvYHRNukjgZykBgjPFoPEA58gCl1sn5wpMUkxumFRDbmlfW",
-	"sk0yuOdWSjYCEICR9QUgQvR0ybrjmU0dQB4QlZ/csYxiLrhhCInRpLaS2JpF241Cx/lNrOVKlU9JiOqA",
-	"bJb+28MH+5kyWOGV/jsXH9mYrdcZr291w1hfxlDtK2jPBEpOPu/hW1cu1ZC2wdJ5GpXn8iOr5XntNoWD",
-	"jVruuanLllF0dwWXf0xV1pa6Kh1FX5DayvqsEZS3qIWkRNu6sm5PvMIySfD3pKRtnnDztmDgNA9Bchu6",
-	"b7/u+FHVPPypDcC9kbaGQffgFNbUN+QM5TK4J7efONthD3xf/0QnL4+1y0en9eO38Uci+xFc7uWyVo0f",
-	"zKORL2Lzfw4o8vyAZ/DoIO4XF5OmLToMKwv87p2yd7++O62NVaMPb8cjvgFGj356G5SF9frSuyo8LX6U",
-	"UXpCr7kzadNDmbj1S3Op0VREuHAcd+Ut93BEBB+RFmMdHiA0HDh0nmDCd0baKLswuhykeLf1p7gseZIj",
-	"0L6Swc4ybH6xyJ8euQiFMPB25MuSztKbZ8cnWDvp3T2PmRiLcrYqWdJCX6ti0tKZnlhjzgehux1LBUOg",
-	"LMSk+ZhBwgnBUIESwuQgNlYFXCb2oF8rFHZ6bqppL9gS98fyJUUAgp+DanfVnGd2w5U9xzGmPjco/rGn",
-	"Av46cGoHs+Tl46uUAKel71kmKNJI55O2kn2OidO7sr6SIxxbe71qZedmQ1aMDGhd6LjjEsvRbdeoFro2",
-	"RXbiQZeMHHstcuKQ+051F8gyAV1TuQnfP2sLbJrqrNKbQHVpbRElTblHkQzWwHHHCI1LlbwdBAigkB6q",
-	"xlHKwJhnSxFTZYdKGAZ3fZTvVNNgnnoPbQbdhkYbsu5okO5cpQOlUwSDDT5oHiy9zb0p2yOOOacavYEk",
-	"fRg7QoieY+SuHScleqUGdoeOByLfAkqgU91XxqvnTtC0KYVT80UtHUVZMBwADrW9eoyI+wfUSnwY99Xp",
-	"vbfMVG7FcSFbtC9dtCUy9Y9bmVd9iVdEIPlu6TfqzVzqeH20FkLNf3k/IQFFNWtdXKXIVAZsLBxjctXj",
-	"SYbt9/j7hNGF+6nq2SMhfVYO88+lrsiChAuItiNnGjXhmrMFnhwPS5MAlOBTyNKUbMBhj/WKC1nKhave",
-	"qcJfb1xKSDbOhw9TR2RbhKetR0EqFqrhhPZWvHB4I9brvepS9oF3w6aiQVPQExFfTuLhxdF6BI4rd44X",
-	"+aYChhLWApncZVM5p3Q3eXT9Gtl6t9EXuT7hF48nsH55NgpP1rR7uldO9XHxkKPUN79K87FM8auJjCRG",
-	"+ixr2HoPDUA2rQ48GimPMASb06425kXhM36cUdAI909bEhgik9o86P11C/YlkcVo8mGGEw428u/ufaGB",
-	"peOBo5yK4lRaNcHhFNcp9LerKtReoWvEezxV76qp+sFm4yPqM9NU7jxjKvkr1lZqA66fS1CUE9hIey4P",
-	"HzwkW/jptFktXN763gKP6xW6OJON7HUVWeSoNBW/ja5arVTpcdy5AqNHM8nn76Ag0mNw4bnBI6ioGfvL",
-	"snKOQ+Go8oANZYUTWA93jkkusrzTQmzi4qKE+QGvXEtIrUplJ9TYxOdP961e0icSdqgbazjHC3/Bmw0l",
-	"enEUiuyGGugwlXgvrU1gd1G2v3JEmhLen+2FYz5dwT5x2GKK7XdzyXYcZxSPw+aDBDUZnnkHWftE1VUf",
-	"RslgRAzOdvbPDxxK15hEYB6jSqM7c8LSuOJHf/Ij/ToZ2Kh73jEkgsw9rWfwuACRHVAK2H/GTF24COdc",
-	"U32DYWhnqBEV5pgLWMcQpzH4Hui5Hbxf63uaszv17t0A608c0tZ4ig4Uirfv8OQ3U8ILXPYOFRDHHj26",
-	"f3C4v09xZqOHJ09//L/3IIpis3WQ6iag1rAfUWfxby7DCK37MoyUIrcf9xyghfaD5w1o7u2uXmaipN7i",
-	"iztwUl6G3CWH7nSQ3XHgRXCdVU08C/B+3vicg1pO8bTLZgUSxtXLHPvYfFqLbDtrlabyDQbXIDnsUVBt",
-	"5qoMnNaC1UynK6+8QfLGzVMJcQ3ZFHpcoe3MV/vo3E7JpgRa3XAo01asD1SUK7HUZPzpyfdaK1M4BaBk",
-	"ZHbt05ArXTge+cJ2A8Of47l+ErqJ3/01dBi/Ow5dx++44mH8IgA/J+2HgX2Ip3nIzlBKgsePy3lntrBH",
-	"3gBDrYxb9YF4I0MK53rzkb38OthivyFsz2eUec7rKSkl2MBOwkIlwxjCo28gMqzd4I1oBzEPy4OxJBHY",
-	"GZuJjOwRKrHqM9jER0IGcEvxR1a4wCZ/PvFfF38SJhH3XzztPEffV2XxpzRnIRlLRKUZdojiFO3j1Q+x",
-	"ndb35Bl+8RTpP/7yPTXS3a6yWU2aZcau9YQMxywOMZYJSNUYNkYoHYRBgPFS3UjL3SXsJEsjFwlRWwNM",
-	"PAV6smyoxPi/2sDCg9RmtHfAWr4NxjhcxbVfqybuGJsP2HUqdHy3atCxaiGQrbK+yqRNuSzGm/LUfRbS",
-	"tZWMzNz9TmO+bRx66zbbmI/QDf8koET/xZYTR4MaAt8Rie11knyRyHCkRI0Wy/niIE2GeDSamqZRU3fn",
-	"3DRWrcfwRezSTYojZFXHimhs4a+NDe7UoKuxT6AHEtW7tlrXszg2hCOSaJWxMzKjX8oWSqave5qEG8lT",
-	"Ai+tHDaWV/ND0snmPd2a4bL59ZtRXNen1l25pDQprPqAajZbc2Xapasi2W0myuN0wutUCaX1lCYE3/Ag",
-	"N7I7NXZJD6a+id78Ut8SrWwErssvf3zlhtZ/Q5BINN6NyBA3GreZBWjudLdOIJBGldT+Br18B1sZJbNg",
-	"0AIQLVlM6USj0iJFEcxpe6BsFNHqaq7nA7iqtPT51p7t7NJmBKTWmgtUQCzd5JbyQq1L7/H8ERgql4di",
-	"/leIS2nParP4aZOQyYGBkak6EnVYZKOqjLqsxxNLMFd6rXO5klDob0vlrIK80BGYb74OyhSxRCotCBuS",
-	"3efGRlEsP5ZrVI4OSJVXm0jEvAxDTOakBoYn+Q0bD6hc/UyXAcJ0rdSSWSgdwQJnQY6zmWDmiHQW3Wzb",
-	"MFZD1asBbgl0DFEqyFxCNBdGkHnfRBIdEhglaTlZjN3kHPKMJtzABM9x3+ZpM+FSxd2di2hsLaRrjHLU",
-	"SpVCsqxv9FSFOBVRWUGnM7Otu5v512FuhXrvQAyv8/avSV98QMrwQsFlbTArUmnno9Lo9T3xeJWENDly",
-	"zsgSi59Spp9flLhNuBrX0zv6MKEW0p2vTwmulB/efCfgV/LD/KhOjwHyzgUab3uJ78IqXuNS8ai3scX+",
-	"3ehKM2QO8X6REH/yLzIlxYOTPdPBcJ+17EaERzbs9lWcmwLXIGCKRlHBi5CaoRWkbcEGU2W3vX/qf+r/",
-	"EdCr+B9B5dvE/4iXSoJdRvzPP/X/3LlzJ/wPni28b4SHU4j/Eff398X/iKMYT8ihlcTI8fE9QW/zUCZo",
-	"0wivniRuN8n1F0yTuCq5zYWq64g1xUGCvmk/MJgaliprt3/89+9E+CnCNMLlgJ49P76YQkzvH/D704gA",
-	"gOa7ZI6XjdFnvgU+UhPP0WIrR95w4HMr+NGW9ygg4REWhQ/jYiwZ2EVmpL6/mWlOMTCMOrrnhyvrGku1",
-	"NqZWAdsHlwwbDNUQUXutsBLGopqGJ6fmXRCdcKN9f9q4CaLNU3/3uT8i5LiuVAugs+uh0/TdyoaT7BlW",
-	"eM6vlXTIAXx7c+XOTTmBoTARUIMPeDDwLIvMtU9FpHesb0LWWMh0guO09Pq3KSlW1sNuBvoCa1x88ogv",
-	"Nj9ztUBUFI9maeIWwVLWcpG86uGi+BcbbkkLh3b+leUHfAsw1glMJm1jPeKUbk++pVI/PI2Rtxqmdrqs",
-	"aicq7TuwTtYqgq/4TiiOI3zNad7aNWTNTqI8fGxQgkYXanNRF2jMm8wri4JxOpHTZX3hIUeRtMJyZCug",
-	"aFH4mhhFdzsZAWl9l8g3M8aq9jO43wHlRU4vlgsYOb/mWyNM1djIsZkrANYVqrYqSVqB59J3JrWxLr7G",
-	"OfMXaKxhRk3WIttq0BlzAftC+V8VeZu4gF9ovppXbsJwOeni4Q/QJmAGy2gnVe+nSpWxgeXirJGlmvgL",
-	"K20jAlpJP046dLWcXtBUZ0q6ZaPibEFH8UAMaVtEfVA8STXvAliDh8oC/IavWO8aEz3ZS9VYDh4uhS8i",
-	"TicfqA3uxT3kc1NVxNBUPGWRKU1Cof0mOc3fmxb+G+lkfCZCGT7ZZXHr0zpJNCLaTHqCkQ+IxAiqwDey",
-	"QFQiCsOa0J2N7R0civ9JwJwxCujF7M73Riv/FR+luQojcsZMMF2ZmvBMHs98ZWNlx+5dCA/gK4eH6SvA",
-	"GtnBHhcQfDXEXw7v4076CZ8ZAsmG3zFgD4uvUEQ8KKIRxLZZ+nA+LOOcjh5UTi8z0AYdfuvZv8c8h2EB",
-	"6cN05lgeFpeNtfQ4NxLHoJEHUXzw8q4Xj8K8flmaZjmnp/3CzZWTpXQyQaLyBCidr/uEeM34Lc6QIMQg",
-	"wpcjCVvsHfWBdidhSGE+fv7jJI7ZiSno2KoM14YwS+fxNaycAaXC4ivpIrc2iwWzOd8fA87hS+dLPESc",
-	"xJPvKxL01u6WWr6TVQ0webHHoxDCDwe9mjLHSBumoLMgErANBltNnFQdgTJW7Z2wIL0m2OEjLaiXIASh",
-	"U5IFlKSlIFBgpEhXeMAgplQcwE7hth9R5H0tFwRFQpcwuTzjfYl4e+nlljQYIfnoUuE/8KaAv1O2DgPu",
-	"cGns9mdf7y3DU9BwxMwhWSufR9A9efhIUGfC6fDogDTSZL/9AiB549hTvh8DWSeJM6DNjOkLZB6DUQZL",
-	"9YLm8SbQBHzJhZa/J7JIHjtOKIMebFEHfPU8oRD4/L1xz5lIkqZfJXQCX79EWvneuKNAKfD1EW3uM08s",
-	"NJQfrB/Wq0Az8OmNkuUrIhv4eAykE/HT4CvEpXkZiSfpI0VaLNV3nob8h+9MWJ3vgJTeBErCWRE1vYnE",
-	"ROMJuwcfXydEFYtbm1KdGPMdk1Wy1s+r2n9zYsxLqVdvIm3Rc4G+aKH/7kmMZh/IjHcqIbWwdp7caJpn",
-	"le6M+SlR3etIdNTVcYvu6Ls3RHqgYr/LF+KOVrB1Y1fOzF3FVGa0Y5spFUed7lAl83SV0/MNmQtTXFCQ",
-	"oNeqy4zGI5Kl4HQpd2maCzipSL2m2VwQsadQNUMgba5qh0GDm1cEH0mWJEl5YaRxhLUevlJDcNJxZz1G",
-	"eq+Jqa8E4ZFIPkcvjbS89MESdBErXcFoMYfnXSbBJvQ1mfZGq1EBYu4GrTZXTdRuAvjwueyIp6bxtcGz",
-	"MXAp7OAABAe2bzGqdFrnqB/UKu5MGv6V1DCNjkr8iEXHJ7yqUPGT70Csvsd23viZgymSb8LN04GknjTK",
-	"LucdQGtfoAoPXfbU4PCvHXqErXy+frSe2sAe1oSsUBTET+Vz2BpFeG+1OaN8AwIgGHqwBwdbPXu/qKWW",
-	"PZDh6J6y25x/iCjXiDPlbBtQBRPc6UkQ0NltgSJrNSOth9+Fc2UXalrNKjpNnphXimQcBkhvUICyyyZf",
-	"csu3ZwfX3SSN/ky5HpyMVpylWgynymOnFluD4KjJcVjodAa53QIJgouzXTN4/arFMLOjqs6yg9qWfd2b",
-	"irHUlWtztKXm+ncTyhYbcTXK0Xhkz2WDI0xyyTLEkY+NwJ62Z4f9pTHLReZ8nHVKDvbWtaA7JDvZM992",
-	"P6QLPkKplH9AL27hQSGXGiZS0hPZW2iu5qd8INZJmuvY5X/bXt6DgbOxc8Rix652r/qxrTAGe659rnen",
-	"vzGx0Oh1r5p2bfEhJeq3jrJDP7RrYWPjOifFAWlavfREgZn9CYUMfZK5vfBFmKzRgTi44tHSsnfAJ2Ji",
-	"sQJbBPC+PTZUKTCzyoW3OgXMNn5+7IH0J+EzQGjTB7DdYLeUr8gYQAf7+75kXDIYSZg2SUU5eDvkhIWX",
-	"MVUGG8270icJIa955UOcGj0UryKIJCwwubnA81MbqzgHnr7NFuscxOBxD18qT8NXTDoIi5qZVwJXG8he",
-	"sOkDF68KJZ0Hj9oXl7sWjEetcuUiKFrGJmMNUAW8d+fVgkoAqvcchIt0hwICEbW9kdy+BEP18MHDrQGU",
-	"TOi9BBbCdgPleggX9Pp5okNUECuk4Mj7XcJ6r5yyEo9oXsSkjcCTiEZkj+5JwVghZ/Fj0U7PSJ80SrZI",
-	"Bw8rZ9jQecU30doaw1B5x64/gax0sIVx262cOx8imbKyn35NtMSR1BrjI/njdGmdmavmDnwflu6nWMln",
-	"lKpjC9Wg0xx/QG4bYJ0fjc4Xd60+uEupJB/eflhPe8NCw8vFthU8lrV6wo/uHPWY3nofdolc71dfUia8",
-	"bTvaE0b2vxHwz7MsX8u7da2dKn9tzpbkuiMbP4LfqhKdAwiQ5yWhJCCo235/xfCNppvUvtC9EVfgH0Zl",
-	"KuS+8PCxL3Zic5xm5ZIsdm2844mjmD1aFvGPqdGuMTWw60ZOHYpfphF2gQdVUvlYpamg4ZVqK2zZZlix",
-	"dUk8CNEZXWLXfe5ghdHulOaqW7N52l6O3GX617aYdJfzs7WdbIexi4tynbjg3kW/maXeiNB3QwM9QhCd",
-	"TKwyu14nfdi6BQHmskqJ4SVNwGHYE6/JXUvBPgT0w3cFedcZBwnK0c5cMfyI7H7hvCG4pOtGI4cBk+rW",
-	"l8C/rGu2/MYSrljmkwSRFNI4raQ4zi/j7eQrJyu/6ZD4BztB4ZhbfKp8zBpHqK3PdUyZgnCVLIQz4mAf",
-	"dLXNhV+vHLd7A8mzberYkgj718o606zWjw2Vhxt+0NkIljnpedzfda9OgFwbdoDmsrkYPryXsrnIDc6q",
-	"ptphlsf0eK4hpzJWrGOyx4lT5S6V0sJdMrTcEPAJXDhueRw2JIzZL0F2WxEWb31XQ1XUAfVHBxjmCH3v",
-	"K7vB/oa/TIa42WjMyM29s+0iW4gy8FwCWysYKpYS31s18NhEFCGlIWanpNqVsRJ3GmYVQBO7HlHfJxVO",
-	"g/5waxol57EiomnWoYY3BSPQlJ/4Pujjm9gTffE09Eefj32v/HrSN33zPY7gAweAbMteok1EgwqHilCO",
-	"o6wagcblWIiwcujxs6SdUuhdBvk8yaVIk3h2qPbctQSFZOGQDhsjumkTxkmpSw9+6cOIornC178MRotz",
-	"Sar0i6ei0tYpOQB0ul34NiHwcRBnvXE+TD/uRf9x7bGy73JmaS83un/4Ea++dU9u0tgVD21+DyMCiwt1",
-	"ZNkTVey65H51/Wy3LGm+nG3o3TMDXAkkqbpuO8lQztGq4vQjp7TUTmgUdOYgG+AtvieeYRWDNXIEJpXn",
-	"NKIi6gNlOWxEm/XAPKlDIKfQ2Q0wH1ybV7MnoRv+4sT3xp9fpp3yd4EF+UaSIfBXgQn91eTPNPt5fzZL",
-	"COgZx8yFXMpbWMNEiqt8pfGuL3Cxy5UOw3tiFqvcpX5urNt8A0b+ghHJljnqHH65DDJiuYRtwIDjOkbd",
-	"XDnXtgdrM9ZQgAEE7kfYEjgmrAxRGkwBYexSQhugXykomsjzxdPsdW4utWqGLskUzZplHFKuRdtTfBnW",
-	"E6JQqY4x9ttdYyjsai518Qg4O3bLD2AhZJwotdA9c05ewH5UDiNs/LOqzDw6N+/oURuJkf1+HH2Jj9ox",
-	"B9jHsga4ppVNMUX80ea5jcYjGD+mc9FY/Z+D4YiAeo9Da/DpKbUIfx7FVsNHxhNyqpnnqeiNnDkBP+NV",
-	"u+8RWv1sKNaWUOg71T/6ryVEqZ/E17YJJHOOtlaXqhEU6+UEnWvK0aicsOcQujAAhQFjiIhued4RVGht",
-	"YGPPPvJ3CrOKdYxBebbpzoUoFqVdA+M/XSU0MjULBL49VecVY8LUSpaqCawjLL91oqzKVqzzsMXfpWRK",
-	"UhgUhpY9sI2cXvRDmkFSmJxepOOvNlVs3EHfN3X2HqmVbDSl8REzw0XF6SSJeEv0118mBbkhbpSBn3mE",
-	"U7mEpPD2NUz7MRqP3hnydHN/g+ONF6vvfBPw4R/Ghb+/803BGVkMyLmtWEaHkNYBpM8xdbhy2EOOqv+m",
-	"Fu6xnF7UpgeMHA4JhCU2ayYUGFeKoiJKBeDrJ+dqxbn9nn7p55AhOCdUhJDwsXaJg5qxsZLqigqJULSd",
-	"R0Mn7CLrAvVdnlfoQlYrcYrJUtqE8g9JsNNAi0MvIMFTpauOZDJXc9Os8oK10ZOysplD9HzZ4H53JR2j",
-	"BbzgPTAw85+X5VkCqUDL0Zs4Dpalyp2fq3obhpzvs8Dqy3qFO4eiAWWmqXdK86Z24kzwAPLaci30WzCR",
-	"dSg8UbD8quZo/LtKX2RMw5gsYWYzq3KxPklAVZtrRwnhKyuwEZz7OWiPfs4txnKqFFCEtMtGDQ0K2gJF",
-	"KV0yFKVD6ei60hdZtt0TZBQvqQ7RbYoakmeZllrrNTNeFIpE3HhZP9yFqFjh4lzKCgNYvILYWmI5hfyJ",
-	"WpVnc6XdwPXzlX7XB/oY1Ecfe1nGNOjY5+4hXOj3nLimynBxD/veCus/V7Jxp0q6Lg58h3eF5yj5bOBw",
-	"rNKub+Jp6Np1ptxyOG65gdAo0h8PFgITdvNhy54yxid+kcHcKhvF6e6mScOwxvFAa5+Xjt6zSLGgdCJ2",
-	"XqeCI9kCAwqYlxRivHgamCBrxN2h3yaYreTLk9V18vntBsmogy0bIx1ijKgPeQCePbytnvj/I47+JwdQ",
-	"cPz7TMy08kpEnv/Dr96J+wEi5FAbKtQvovCVJUH5lo0qff3c7WafZKpjv9t+0JvoKBdN1o3S84GAjXWx",
-	"Ghj84kuL3EBYDY1IadVsTAxap16sEQqLSuAFE8iPr3Ra4SvL47eANwckhFaNYLNQWsHFFX9Hcpda+Jwf",
-	"vMQwh0+VNyLLXxmepif5BubQUxhfzWUFavrE29PyXv3U3kcAupCQGzF83HljlmfnQnZWiVViGMDNSTV9",
-	"WC84zT7ChzFd21/vG7oGfi1kDnYQ8iAfbTStMN0JY0zWaykecLnEc/ZcjUq1qM1K/GxOxQHktRstptUd",
-	"AI3qQKavVZ/35DXC8N5RSEHJl29cCwU7XeVJRJZzwuxABwOcwlC2BDEWAmZD9mT6ef86UNk4Dx68tZ9y",
-	"9r8XCB8zqxi6AK38wNDMLI6LQ7S0UiVVL20UqMsm4PywOXV4okLI7blCTg4TN1pneLKYuOhbjWvWR2Rv",
-	"KCurrwKBqksCzkALP6fdgy5iNwFujK5dF6Fm+t94zOCZG05DoSXR6pLiajpcoGeZiqosSAIuIDluguu1",
-	"NwB0lRNNUnTqh/u5aP0aWwmECHSG7fvStfceMoxvb2bouj1vC5Anrm4GwhO+vz6H5K27MndkdLVurlAn",
-	"0307li3dUL6wTBfuyQttZCZNMCjyflrFmzmMOekeJDE/Qg8XcS51WbcBIfImRTbtbVr3N4YkrFjqbNPT",
-	"R1NnmhPoB6Xci1xpw1ZoVzVj6yE+TFVTrF1eO7e1hdje2eNe+iBkgAypmqqcbpv6q6qcUgNdcOX8dsV7",
-	"zSJ+IqZcMjhWxE4cYG3cPq8TZd2OkjAJZl9Z8eK1h3KhGLMkDo3QsYRBf6BIqqkC4z84/Jrqp+yNdk5c",
-	"rxPpPcPZWoJgxEGGtbRr4zBaRRcngPaJwou6FMeiDavjHqWonR4+SEDu3+1X8wrjN5wRDqFX/WADArA2",
-	"cbMBvBl/IFA5NDvjZTtO0I0qyzwIGkzy0zzJt+wIi4imsKsWmuSgG4rZTjF1++pPDQkUH7Qo6XS2XNKZ",
-	"MgiZE5CLUvVgMRvZPg8O9HBWTPLMPACWDrrQjnD9jhAqK6fCerPGlmZOYK94eh9SE8iu7w1Cc+elCHju",
-	"Gwihj11FfJ7Yp1+73P5hCOH6xrnh1+ZFB6kAXfA0AjryAaA5JFSimUg1btLIyqoyfITw4aYHViB/O0db",
-	"PINkcAWiRlFtMOG83YEEhexRchwWPwDPgUN28I3scpIo+7p7FQzNBGWIi7gbwawknptGnFZaNnBOmkbV",
-	"ZH5FTC7Kq6K4BBSjYgNj+EIUjbycxC+LNC6sqxloB+fdVyK9qjEkGeMExnidtlhBmKDutJrgj+9yOQQv",
-	"tPAG55wbOYjn9w+/vf/tw68Pv32QCOn7WYxsuQL/04TamlS6BJ96zh51IOZK6sSHyK/CjfLDyfM73wTz",
-	"YBjGwbbeySdu1SRcJlddQqCKyWIAWfYHZu9YivRD5nh8ry6PQDDLVwndWjIjZoAe7B/e354CuoMA7svA",
-	"dlyXjVJ8/F6Eq5NrVXNKDHRyHaNheo9HuYiyA3ebcL+MnqwhrskWTTNuUUbdhC1cVH9TGXtSSDfjoMIC",
-	"OuOEEoMp5use8U1oEsMXMTFEdYbULdfh6zJfMT2vahfNgdnMlTtXS3sF+szrWrvHjsi6fjXDJNLtlP52",
-	"t+Ztf8l6ENhKQ6WmIkyDVQyfPJerwb4GfwhjHaSHmzJJh0/BqmmjelKk6DfhDCEWkxnxTGnV4DVazZhm",
-	"hgn8u6S/QUrOJngqn6HkTOKe52LiHHC9B0jCWBGnEHzoUVycj0UREgMK1Hy9g29OsJbRQUr7RHmgYwS/",
-	"XTgAYTXvKlsZDe+fKluVql2zy12avQjHjLfdqcKaIKxcX1Z1OZVNmQYqwWGjiSdv0AvFHxB6AuaHn/kx",
-	"GDpILlwruLJgnOYoHHZs4lqwnSgkt5KDsxW/gz3KztQojLNTpise4Pv7327HGIj0eu/wijQ60Ay4zoQf",
-	"S93xR6SFjxyW3/HobSPrTK10JNrkbuAy8L6Sz2C/AaJFkr19appWKjQRmqwv5coG/Rmorb0F3oPqAvb6",
-	"de7RG7pJBtUyq72aEZ/GWQSPqy8fInL3D9BvXsWNaHtXZi4stbfD7QlxLtn0ajHx9qlhAX+PpU5qF47p",
-	"c1LjED+/eH3kGx2Qo30qtb9/tyThR8qKqds739xM57/uJEPhr/7dbVLT1FXv1GPGNskc2KYqzzKAWnkj",
-	"zg+YlfnwvqiVo4T8sjqrHKhzulSNnWJIK+IUrxbnSrNpDhoThcMqE2jfwtjxsm10O1+eolAIDUNf/99P",
-	"R3f+W9751/6dbyd33v56MH54/8MfRln/CNnwtt3nNNVj/3RfCTP/+5aF5YWjVfR+2KEYHQM8r12/qncC",
-	"Pdxf44bRf9nhiAriafBaxbKXHf/bOMSTSLFozFkj57h1lbMYA73XFh4R3ua6QQhX2t5P5v7qRUn4Xl2+",
-	"jO7EobvOqjfdfIs1raPXnvBwf13nxoq8lbJ37x9irKBhiZR/nc7Lu313p7Tq4f3+e6TgYRZcOYOevxZY",
-	"Uk9acrQtvniKJZDPzaVgH1uSR9ox7hfnzi0KsjxJHYIDEinNX+F817tWvs6FWt0kYYc9vfrt2N6ejZnV",
-	"a3Y8v/W/Rio/3Gi+GT6stm1uOwZlo+Q8O0AOulsPGdpRO9n5muyNXYvH1+4YBpnGpQ9SImNX6yV1d8El",
-	"Ch33zMcDrO9m2D2KFR5OSMHxed1cO1gn5T68PMRljfGXRaNm1XtKDuZczbVUzRBHbT1UXlxTUXQtspxo",
-	"3sMMC1SJsaGizRIL4Qx8t6hX/MXY4xKmpQy4/qafi/RKGmcFxZCzr2wyCbIgrRuKvjBeOoZvoNR4pMri",
-	"N8kM1xcnuUD2Of81WjGQOkmCt1j7SfpzIdwlUAfQNAXZumquzNIVewJrEh7AT4fj9AWP3X3ZVM4pRubC",
-	"E6QTKHgYCDqJKDknlOtkcmyUWzbajikHpNv3aPxZs3s4guCwAb9xZjfUe+eNH/hsKEv4JHEgPZVOkubF",
-	"LaXS6g8/vHgacwkCC/uR26nYokoBx/gasxNgaC0ewRmqSvuzgj+OQ+pN5UJhI5+t6ru7wXNDI4rAvV0m",
-	"Tb+EdSr+o0gQqFQy8ARZB8wBREw2Ll0xXdz933eXi7v4dLEnfMmHGC6BbknuECEp0M6WJh/1LbRnsc4I",
-	"yJtLR4Q5J5YTdaKhAo2AFArEQc5rtq7rLel2zH2dsIFw9lCy3hNHEUicl3vleSknWYE5EHvKjn0bECcd",
-	"53ySGIBnoKlVVi5aq4g4q+hPXIvA2W8xh4eb9Z2PIoC196JHfDlO6GtHkSwem22ODTPBcqjXkkRvTdpG",
-	"IXkirS+FoMprjZPbw6hAmP8ake3zVReTbJKEtLE4iD/P2dpt+KimvICMqoetyxNeuYUrqovYRNs+gJ52",
-	"lfFt992hgn7a6fWk/fYQsnOEykLoTnjTj8ibOBqMTuqYVdpXPlt3fVZnKgfEccQInst5qKsSG6/ONBr+",
-	"4GqERUGiqOUKCpLlTDr5OvtHp9bUS6dCjWDo5ejJd3AbXS8DpreOTH7pEji7TnxTWqJhYGys36Jjeh5s",
-	"vlwyKrtl/KOf/rReWkflX3uGcr20F56FX4qx3/8+kjv2CCLd7N6Q7zMAJQFShycROiaXOOmnH3AoXBTU",
-	"GTgBLsWYU2nxWvSnXDiDWdxQ+m0odgM+z/bFvqwu7JpM2LAq4FQBMV91M0krx/V/IzdcIz7qr1Fql1Vb",
-	"5JPiqVZu42DdwrxD0lSlER0Vz1HwaoAtmKQMzBW1u6ySN+D37V7YL1ovBN+v4e71oavkQ+G1u5mdy6en",
-	"HFf/CtAbvHlaIKbV0LYbvBk3R0jiQ2ntnAjjFqgWw72VfNdTCB+byF7UOWCKBCknZNOZ9DT0dLJs5GlV",
-	"V26VeuNmdqWnvp7gOwx2NrMZhUWaZpWNeyR73oDMZYb0yOYLbgMTbSFStdEwKNUQJn3KAKID9xNy9ndJ",
-	"0dNZKEtemUwZEfhe4Ok7XXlb1xQD6XckPOpigtEEvR3hr7u23HsdauOyqSYpGVc2xQ/guksrNrgDwlKW",
-	"17GaM4BeKCa3h8VJdGYypLgdsyUSxkLIuEgaSeJujPUAq14rqCL6HdX8l/ecGJ6vANfdfN7RXLTlk9c/",
-	"iCUVpELzxD6C2A5GUQA/u83fPlVIf/WlXa0zi7Avt4T6iz60HtFJe3a1frBhiBNnJjDEfoZGJcgQgYrq",
-	"LEiPFGRmXSSqata6/xe2hfmW/spkOPbLBXeLF6OQXDvlsb1RxQNTtQHj0kmpenb9RKxWg8TeBt7/9tw0",
-	"Ln/9hyOa3ABcbgwKf4c5+kVCZoSw07B8Sk/bSPRebuCiuzvQ1gCMuTHYMdVpo+QFRtsUpcLapiX8XVlT",
-	"S0d/+xsR/p7WxtK3zHwCIDhWQA/4e5VN2hDSCmsMmvYqXwIdrkyiMjbyBYEtpNhg0ZtNtJXH1lvp6QTD",
-	"PNbm/kZNGZkwYJNIFHIEvDReQyUZxi7iKmaYZbNUrZGfo/GPTsEeBj39l2htQwI7+844DuJgSZvO4Fic",
-	"LgP0ojYxmogXisDI8ffmWh6O5SK/jD/g96n1a8h91wPTFarx4rHuU3d+8C7+XCJKTwQR8n/0AORRiDaF",
-	"A3moqo1hqYqUth+CUzEIIzu91iMG5NcL00xwdBmxsL1m//AhTe0165U6oiK9tqDsi8RAJzyfCpBfA7qt",
-	"9JbPvY2hVYMmSE+H0fRN7topzVGJzomV8mfTsHS+KR8LjzGpVYGZ+QPs45dQ4diWipxcetvpJz7aVzgi",
-	"jD+3fJAr+7zSnN7WseECoE7eHoJ7T1nzmMM1MVU5pfqxa77L/fvfbLW6/7JUTU/0KP4k6NGuixBDREvV",
-	"iEaVVeNxStA1fmmJ4UWR8v83NaX6L3k6/edyf//wIV6J//V+9a9ONP7h4TffbLOhzwhqiEbdt6ycgtyb",
-	"dV3NxKuF0i+eCgYPJl1VE859Jt0qH/2X4liG9fC+CdwRuCJct9jy39RqWht5MQymom+Ox7D5u1CO0tNm",
-	"5eF3HQ+8sjTQPfGKIrjDDoZCFSFBj2YETh8Qg/oAO5ZNne/fr9BX3GVPhZq1BJmmHo1pWtmleKeapipV",
-	"J8oaNrOuYow1mHomnrOO7io3vVvLqbqs9Fn4Yw9eenRvxE8zvxyhTXw0Hl2oFadC72H65kRqo1dzs7Qe",
-	"+/rRyDf1fw72KfF7NB7ZqcExM5tKgrlhaOvxaHHom5geDJGcjUq/qxqj58rHmgA2GIWEgFQ1mylUHEKJ",
-	"i3Wu11qc/LVTxCUp+OZJHdDwKxm5K03RAbo1rneyqRA3dPBtlW5BPx8ktzmW37FRcwG3asglzedlV3PK",
-	"PO0XFQu/l2JenTXSqcIjUTV8HmhFRfH02XfPTp6Ju4ZJ0RaCigPa9hnZXfKr9Llqqo3D1MY74Gl4ysWx",
-	"xVQSQtk15kJUji6PpP4WBVtUTvxsKq3Ka434gjLOhqNn8enIuXzDPKhEtXKPgsheeEQ9b+vm2hozk2ie",
-	"VLWXjCNFdOhfnptaBW6faCD0JMV4cRObBak+qmy5k7YUF1CrWH8+yFy4Jq0z0D6k48gkNvHEHzSDi3YS",
-	"OK9TwgmH059v9pXlNTCagh6Q8ihex4X6uW02QOs+OA0tytTbkHB4rN2iVZuWzOZ8OcS3+ze8Bd2G7KFD",
-	"nZay3E9XsEQxmCbWnA+1QMzl8IV4QgPrWYtdK0SGi/Tq+EJhEWN55W4e6bSWTY6d/bfRrGP7eMM0Sgcg",
-	"S/agWL4rxrTWhVWuQFkEcylkDaz/7Nwn7qClCysTbzbWdD3SVy3LC4jRFoWP3NFYNsBhZj6caFGTaF3x",
-	"jBsfc5RyoRTgj6CVxz4kCyOSLtTKm7TQotfxCe/OuctmNWmWGS8sCoYEfRI4sh23QB1tuGhQssOZ0Dyu",
-	"V1R4ZrIiCZFXXKsYnGbZ3kLIqr5MUAzZ9bLnmCQlPq2cY3pmFLqNfGDbDZhuwI47oZzNKmvKPr6oFsmy",
-	"pnA+pNQmNacTnbbSZ7Viuyb0wZDYUMuFGzIz9gEAoVxrDuhN2oxCREG0eCSp4genrcE4gHqgCXL8iqSI",
-	"OmAKtyzZ9ityyfoDXKpZpVXwGN/6Mc6DlzC1xQxXqu/UCTRLuH3WCwOyFVUmvE7kBt/ngzEhOvqquvTk",
-	"4a8izuGzK+3k+xhlkMpGyFnEkZhLexEPS6wEHRSLuXyfDqe1FTuiUoxHS50FRv+bWvEhmRkP6J8ZL4PA",
-	"3z7RfBiQBty5FjMITDFBVZWbsWJ1cAa3UGPZqJUcSAwlTdsl1yReGPFrujvKZgVK0y2VlbyGuLmxumRO",
-	"AnkN2fbuekhJ0ywXeIPOSDGl2m7Rwm+XGNG0t6NneenLZneuAxAF9DTdZ8KogWkRyJzXbdAyg5WdnDgY",
-	"ZPkfj6idNuJc8jPHcq7/kId0T80RdL0yvnscMUO9E632eP2qf2WW+zWj8sCvLX/++uC2xTSHsn1YKPuO",
-	"VQtJ2BEM4DAWrllqisXBEquH99e667r3Un/56x8ef/fi+K/brXkMrLz02FpuxCvLb/YT9LWt7NTMxlrI",
-	"fUEntJNgPl84MI723G/IbxA9l4oqAI+RTTkwDmXnwsuvpXUnDfoCr7043M41FB+m1mNsMAuwWumqv16A",
-	"U+8dCf//9/jV94KaYRH1dWOcOV3OhH8NeI5Cxv24mzwVqVQ52VNQ59mJZFs+e34x4MwZjFVGZevF7M5L",
-	"yKMoriOo/GyNnszlYpEN4QqTqqwoFfDUMo7JOqlL2ZS0GNzGxgqfiIK2qZg0J+8RMw2d89sC397Nqd+L",
-	"St0MCj6G14kl4Vbv1vewQFsIsX3VVGeVTrnWZh6RELGHr30n66qUPcoLG0D8AzS3pb361NIK1O2uvqsu",
-	"FCgSlYXspMQ2wDEZIM0C4o+9hcCfPC4CNjVOz3aH6pNg4jadxuDidHW38hWAx7/+PZA0eFMM73ihph+b",
-	"6QlSP+cUp3IgXj4WVEtfKD01ZZtjxP3fzJaeIiuysfvNPGnM0Lku2pa9gYsg4K+nd+d9jgGq5qx6pzRm",
-	"9mNWoPplKetYnZj1Osgc2GujiPwxwZl4m/y99+jO21/3xweHX3/40//vD5tEnx2ZSB6sJSGPLcAiazS7",
-	"3kdPFR59tsQcRyCyyI58mC/QAjl6cbMHQuxQr0AGozF/eB1agMGlCsy6WAVfp4V9EXZLz6pmzk4lbyCn",
-	"OnYAdgJbnERuoYWTC0i1vDk+mmknjvsaLWhPwLqXO8JO5sGBVjxWMAoS3iKhv6vSm/ZD7cW93YqpLN3U",
-	"zLeTWRz2K36DcH9/7oGE4hxk11SqfASlGcAnNEabFUaHFEFLAOwMpBiKfjCN+OHNd3tDpXs/hDiTsV/G",
-	"LB9dn0eu5PzPqMFzOVq2cGaNm3ATsj+/WOpQrrH9ZggCpkzePVGAJY4r0K58WbemMfBTpacG5H1bvfPN",
-	"0GuxGUytv0yUQb+o4tI0F2Fhg58jKSPaLk1LFDQaj2hu+Gcyi9F4RAPF2Pw4rIEnN1nr176j5Ls3sc/k",
-	"2x9a3Sc/PPcjSb570RpU2N7v0Hy/CzBOzW9kMQB6jOLQC/H8XqN4vz38WhdVHea3LqHfiEn16opI55Dy",
-	"SPtPIm3VEQYUlPmYPdtfGDHxA2KAjE5jnn3czW78+eaMZ9TCEF8oLYXHBYu+vIRA2TZ7iphfe9PaLMu9",
-	"UEoBY2Tso7t3icb2+L29qZmPxu13ZqbBsrijRyN07939Dxz3OqjIRHno3yvavikCiko/Qq1RbA8LmxX0",
-	"4KmahMuA09tBrqIQ6FPlA/DHbDqHbHih8KojhzeKiJSFpw12tcoYxQ+vZRT/LfgZv3if3idmaZ/QCXTT",
-	"Ph7cqomsMyLmsUNdDgMkQlANehg5fMJoFWjX+0hzcTdXCLff5nkiLBq2bVeN31/7mbibmH3nE5MpYyx/",
-	"VwNY7MQ0WejE18YisXlagWeVdhwALfCtrk8idZPQ6VuPCUjs+AOC3RLxprLMrujInaqp9JYnH9bWULH+",
-	"ACWEAugNxLit48Bjyhwu3+LM/rJb+chFY05rJpqM1kJ+1mTiqO+BYI0WiBCCqUUiKWO5iVOGexwubDhl",
-	"Hby+Ab8LHpn4kDq7XCxM49LhXWNh82Y2n29BdJss1wbJBUj/+i6T2NZ1DGXYyomy7o2ynEp//VGRvp7Z",
-	"QXOxLb0w6uykbWGgXohDG1C6xlyMxpsmTGgtfbMNVWI3TRJ0q2XDAIFuer4p3Vy268CDjUTTXFpoUOgJ",
-	"HDA739/WqWXoi5XTTfAZ9GpiACpwQYoejrgbabRWfhjJBo16w3xzitDntC1/XyrrzcztUQacv4y4FrAB",
-	"vYvdP5svYG/aeLv7g9F8YjX4IaOAtzRcav6d7GgigGgYENsQrudeX8Mx87VxGCQSH2sjGT385v69B/cf",
-	"bC3QE/GyYr7PwwcP7j3Ymp/UX0HNA5uvbyGXiVhaLx5UnSe8xhOiY7Yb+Prhuv6OteWvydhR4C0TaNRe",
-	"R/21fedvSEyo6ioclGsMPGltdY2LstVM/7XRY4iOMJLEz9JQpspRkI4qewpqprnGGadQkiMAfUnnQO0f",
-	"mJS8U1JpayDbFmnHepZ/NdahFQAktnY+WnmammgePbh/77CdmHePwboGA92tVy1I59BKscz4yeMDKehJ",
-	"NgGd9THklS2EgRzaQa6KWh5zKd7YKeASLD7BM3Bh2/M2ek3C7uCpTLtHUDQXfkpTAsyl7nhtNh23v7Kv",
-	"Yy0qgKv4bUhLAbOXX4oU3YHmWKTwSFGNjmQil85s5ZKxmCCvrV+LPlLIHPY8ou+ON3YCvbu+Hh6WKFxw",
-	"rWiacKzhusu2fX1Y2LXytTRahjPOL1aar54lLbjNCbHaX+l44j0+NeSnnStZYjCvj32hFGkqykh1EyzD",
-	"nFZWlBVkbJZCzhF9k+OwO2dILuS0J0dbOrR4tdr1l/M+2gUod5486bNovwu5fJKc/APjG88as1zkokdk",
-	"c6asI1zWHY4aDPsv0GbuxPGsbra3XEd5JK+11aUKUuYMBfCrRN2FneQuw3rGueYJk8Aynyo4Urno5vhD",
-	"H5vlRzxZ2r3to/WtbhpSUpNiB8AKfzbAYUyodbtAVlyfe10JXzyHf9flbXzyYrhr5YNJEEuHcr7BzFr9",
-	"SxWtGd8iJ9wVQrZXp0mh7boMfjw0hngYgG9k1zgUmgJG9A6gxhuQuFvtZeMTuVZu5upbNtaEwHJ4jvLw",
-	"vXTFFQ5qaV1Pgv5Va6b1i/6m7oNZkzopES9ME6qbUFlDuMmKd5W6hIzgRsnSki3LYXkvrpVHniC6Cnnj",
-	"LL6YVOBDJdF/tujbK2CDpDNcn6804tS4c180zRruz7c4FhfV9MKOoWAWhpTLKV+/iNvEPaal7bDPudRA",
-	"Eu3SeIYjKaQWoTw0ZdxVTatmHvWGvWDv2EmoOFjZtB4M3vRhimPGJvY+wTF7CCV+10E/xt8sHmBGPcKx",
-	"wx1dUUoCHgxeN9ywsGhxP9JID9qz0Tgx0YxHPHCSMPw6jcYjvxFwwqDtgfEeQFb/8P3Ah9dJX/D5cegP",
-	"f231Cd+8iv3CxyPqmwm2L8V1eDXbzvnoL/na8e+8WVIP646dXeCZoZWjqUdm7vKPqVnCSR7UyhP/LLzX",
-	"KLhYJhvvVyBdvFz56Q5iFv6MLmrCuPCiYfD4SS2UbOpKNQG0LiIz7IAtpWQ5obptEVVy/WpIHrN5v9nG",
-	"mobweyVrDkvbtpZP+dEPcFTAFdMTVoP2ENsX9+iUdRTAZcdCq8sojAoIIrbCcEXO+fDar8taPYMWc9Ty",
-	"ybMNesPx2VvUbzlCYguRbOBWY3S8ynL6ad5m1GRB/V6SmVpUerF0VixUw9BsA61FVwntp3cGVaqFkwTO",
-	"cxdyIZ6/efVSTGu53NVVCF7O3HP0lwXc/p/bRTIT6l1qXlp4rFPWP3msPxsAxdtaTpXXfQwFijATTPGW",
-	"pVOIQEMFdMWqUnUZcVEWsomLER/G9+ECIxh/IIuPlldA/mPPMyIfaPOZ3CKOwyWQpB548kh4OlNvVhSL",
-	"t0KPQJacGDzXVNkEsEcx2waW1zI8GVeUAd9Po5CFQ6kZuoSLsAdVwwhjXGtLzRe1L/nbiQMzZcbK8Jys",
-	"BpW+wH1cLRRXxHskZGiNKQJSR8SiUVNVYpaleecjVit98ZUVBXRR9KCTN2rqJmVlF3DIMwmiyyRzvVnq",
-	"UHlehQIWXqDKJzNtVOaSGCJslIpZQRj63na97IqRQi//fnIiHiTFyR6J4onRTml3B8LuIX46KVF0B0oU",
-	"wXesl9x5hqXK7rzwpcrGomC/053nyAvvvNBlNSUZG4ucveEKZnew+Fq6EZFEsxWtin1o/QD+c1gIRpUJ",
-	"/GFPZJbw7+Y4et0WPYUZUk9bqz84wNAb+t3gD2kn3g49YAD8XrZPoMXNWHPwRPbVPjU25m50pqGNVqyJ",
-	"IHsI1GVTaR1HNB4FSh6NR7U5w+AMPTT6OnKWY2otfvEmaTd++505a33+Hvtih+Cka2Fql+ZIlp4BKQJk",
-	"ptSCaGmAx68vKbcl9a6bevCXkpNhIwiSh9LztYvWpGCyTFOzKABrvtC4DntSGY0ElATKMqsMTGJEwgDj",
-	"qX8pOMsyPM5c8uV6qRpFhRLKcYvFmQaiMc+G1yroiNc51idLX1853uy4fJRNcHkteIK+qI0XJMO1CmJF",
-	"CYHeGjjH3mgJ7iOpXVbmxLJBmf3WbusBZR9VhuM9oNlGzfLW55et6gNIDT5pI43Fa4jEtRGNMXOPjVk1",
-	"O43BXA6DBO+JGRnHvJKQPoJtxunliH/cPUV9nOBpVO/WiRcRYNMiNs9e/v3/MU8KCWpt0qpiqUTI4+nc",
-	"HA9a8Rdp3MW93OJFve1amBjB/772C96dgzSWsGjDfOLSxeg/6t531rcRPmxsbaYe0WPTEHGRnhjCP5ua",
-	"ejnX/ay90sB7GzlFnoTS7sFeX3mNjVDOcduDEgqDQ8PHlHvb1P48ejg2L+eUQwz4+b41vIkkY2jnOpEg",
-	"kVh6ZVcCde1e+yAVE/YoSXTihbNeJSnVQunSC+Vx2b0miHrxusCZ3COjR5gyuvdGphWME2U8rzFFQwIH",
-	"I6yDFVUWLa93QA5L5S65qBj4cQch63lj5kevX4zG4dNzbIDHmtRFzskMecGTxEJ6IoHlQ6WrPM2LsS7r",
-	"ggiVGagxziyxSg+IwOIRctN9pOOz0ZNspWAb/elXlq5H5WnSHRW1+dWLz6Nz4+7+4VcCranKD/HJKAF/",
-	"eOutTiPYOjRTsFVkdPzsu2dPToR/f+x9BHugjYqjY9RK6Y7/58gqbU1j7/7HP0fix78+e/Os/TQAZt9T",
-	"4nA/o9XdqMU3aw3dhD/VEstaaJ+namV0mYhNIIhTSA4kMC0Yi2rf50qRh5/qB7O/f0xpzuhnWVolQD4y",
-	"1ol7/6tVvGpPhHR4iSZksCoQ7iM4gFBGzAGVbfQubpZIMU7PRrWxV0IkW7YnGE/viHmHGVbt9eNa/BVo",
-	"wTDs4ipTg6of6pJ+w2SpM+XQ3UvYzFIUydxolwvoGhJS9mPGtjenUNFCKBJSrBmb2H6DnqrLyiqBCm1P",
-	"la3bto9vNpc0fbDXPVGlC0SBOvzGb85YlNVZ5SLGZXL1F5M7e4+oBjt4JE8VmtbZte4BGBjc9cZwGHaw",
-	"vXbN02D/ChY2UWmrGoeR2fRuCAFDYBICu/Bmpt3pkX2lkSaRHDcQStYu3LH2VXVtMQkpzEJaEqpLo+wj",
-	"SoThZmgYoI+YuUqpGPM+aXaar+VUh2XYML/fnC239pgPsKB8XyeUncpFvrJEN0rul3ob6oUXouDfk2wF",
-	"0gL5D6GSu2h7Rc8Zi3nJXU3G2LEofjEAdlD42wn+9iHWbIULNfr/KJku/sRJ/MYqNkyQuBQFLFHgN4WY",
-	"nhtjlY0hY5ElfmXptSTQXMaBuXV3Ba8rpqygm1CcVlo2q7DyHgYF9uZcvZelmlZzWeOE+ZnJuXpftAIZ",
-	"f406i1+E0aPRYjlfHCShHY9Gv/5zBET2z9EjcXiw9+ADh3lg9CsLCv7yPhh96Fz+A6/89Vv9aszwClpY",
-	"nosMIdSEKmOaT7K8pLD/9Csu3+gRLt7btYluCenumloCLPsGYy0bCtoNBjgSyABGOH/OPzFNpiO7k0c0",
-	"ruaNIFm12NZOiGRrsQSX/brVSVPJurNlgyTkt+NRiJJ/cFP0fsNS7JVOTyLvcjrNYZrgc7C/uWr8h2Rd",
-	"kjYO2m1sbaLSubz4N0tto8Ez+JSmpinTCB1GAaqswNIXVHJmmG2nT5xYalfVfaVkShJZpRML1VSmHEO0",
-	"FSGfoDSklSpJQ5yqYuhYdmE+QMSQT505YHDxMD12gA/gRqFQR43XvLgv/lY9houFz6uwcoWQ1HCC8HGW",
-	"5zI29s/MfDYe+WnudJa8PSBzmDw/vWF2eEWeltoDadWCGTe0nqzBRsLZmovbQcCvyxhCs8v9EKk0W9zs",
-	"6l6BdRBWVrqdh8UbaFwPscA5N5qD4QPPWec3DfjRlgjghwyHwfcqJzAJXSUj8RdtYBqKecYOeZ+bMo6P",
-	"Za2ewNvLxVaMpZwxynD0eVKlhOLeKaLeO9nQEB8qMMNkkB7SOIZLVE6Aa0T0W3FiRKMWSjqPDaKoPzKl",
-	"QTuV8669yp2LgpaSFWz8CnEM1NynDdvYUpr+eLpcIRgKDj4TPYHN5vl5wZOcSFf45qys1Z44TktOrweG",
-	"4rXj1006ogXksgu5YzAexL9OMNI1P0avpFj2nqRb0TqUW/JJ2zgc+9coBux6KqFTIAzpMDTW9YWTDZMB",
-	"6TVOaYkKEmlA6O/lAJviD/Tj3e+PXj67W+wJCnhJQmTHPionOkc5CY6KUCGO0RRjXdBIR2MjPPgOxSXB",
-	"l0hGoQYqrvzHX+YPm897Hx+fJ5H2fSkn83UPJvmzYV0qLWZ1dXbu2GWZEtxej6e0jxxil2tkkG8qrYPc",
-	"19RCNbayTmm3ZVxLPcMak6qcDEMvAzsWgV4h+0PtpJROtkv4exZG1gesOk9cbi33FisrUjbG7cfQhaUb",
-	"RxpI9iZ7fagmmwVNtSB3K2bWVxzrlfYRKBgS6tQCT58GbOpL7wuklDttcLVbS7UeOQpvElILecLWiyFv",
-	"EqVYiuIZhmH3rM471TyBZZlV0yykEPqnMggD7jxk48TXyeFlIiCPT0pSSUGw9HnnoTvNKR8eeKaQ07na",
-	"K81cVtoWPQUE9ZlqFk2VK11w/NejO4cPHgL1ZkfZtidl26+sXaq8UO+rcLSUbETFe2RtLdR7B1dZHiZI",
-	"zvvO6NPvj4kN41384nVSZCdWDUrn4M24M7MjKCxkBU0apdWlrDfE8fsSRRqRnBsMxG1vXijH51fE7zaZ",
-	"kMVS18razm6Geo5cPCK8O1iY6D2f2rgJSivDVTd4JYpOw96xqp5NbHWm+8L3E6DaSB9Pvv+vLGDiIOiA",
-	"QHKx8UCinqpak0kXoz3i9tFZ8z9v4A3Xzmxba/EaYQTHyi0X6wPaXs2vlSePZvF2HjwCVeZlWLT8TBbS",
-	"WsCi31IxZVnV7k7VSnDz967lOxbbE769vNNE6RKvxOGr/Izf2Lq4sWLt2tTSfrOrz0GsG+I0f/0My1b0",
-	"JpJskJ24mnLiAR9ewZFwS/JZNcNKSUComPKs0gcG75DHwZCnW09mpS88Iux1i1CsDWqHRA+XJCG0UzpM",
-	"k+g/YL3z0rw3mSLgNBhMYIvQsf3xa0WkCRxh6ZNsDV8Yoh+cFzbiOcw4W3FBsjq0ObI/8zuFHP26A+X0",
-	"VfqN08/efJiMm//Nu3Q38WbQTqZGgyjYJozg6PzDr9DOhyLPLV1vuQD4xYuC3n1tPdxlO2irUVhTe6qG",
-	"1vfN7n94LKxKsgR9W38T8XnHFO905Ys1ZQXXA2S+6Fbzw5CyPbB07BV94XJjn9hdQA/ss07azqeN4KjX",
-	"Q8OI4ZOzK+WF5Nx68f3xszcn4sX3J6+ED/MSfyRb1Rh9XH8S/zj67odnx+KPScDYWDAR/mnE9fBHC2Pd",
-	"WaMAFTvWiD/8morEI+TS3cqkN7J/4Zc64yPecpjzgS1HNkmwvblglCteID2XQb5YSOhkS9CEp2z4dxPm",
-	"Zr8/xlwkX2+AwOw7GL4cSVdFVnW52wElHr9L6SlXuXrAkvorCZ8e+6Ftmo+9CYbjC0pdlek4tcihncFJ",
-	"zLku7PLsjED3Z9X7rP5Op7VdCzH+msRVZ3wG53KxUNoKFDcqixYdMtefr65c76QT3aN0aQsxVzLNZ+Vh",
-	"CevMot39Wh0Ni1+UFlNF7dKrfJlQYpY1+0VNQeWXXIgQK9W06kPTs47XzY8Gwdkj1MPEyziNQtl1xP73",
-	"tC4Wp92NR41ZOvwGoaNGAUszNMIGv9F4hOIeXrJ1BZgTmXl2jYU40rRSy6bo+DZA47WyKbjk3bZjQ+Wo",
-	"Ss6ZvBlsoZ1BgzrVMX0g7kPynA/BCNoZ3icmXQ6FM/300D+BYnswgAj+qCN84KhGj+7fOyQXSVnZiwl/",
-	"+c3D+/Qle5KQYH0gDXSB3seJmc2scuiCOZMLiytay+QHbAfdMROk29G9/XIUPk9C4Mrhg2+pNgX8Qqs8",
-	"OvjL41H8wo/sYP/re1/fP/jm8H5iZPf9sDzlbSQEPjF6NDrcP3x45+DwzuHDk/2vHz349tGDb//b+/Mf",
-	"jaJItE8SEZzKuuy8+uBk/5tH+/uP9vf/G1dcEvzaYdRGOWPCEvb9iNzW2ZRonssmQsIdt+N2KElsZWh+",
-	"Y7Kn+d5Iw4DnfM+IMUlVfqObP6L3vSBsglMlpJipS4aYsBBmv+574fqIXAAKqdBjY8YQTejrKysO90XN",
-	"2HXsATdNgJf7o1VKFGfKTZaw5cWf2oWdKitKqD5lGkh+pzzbuowQLQOX62YsQB2oUJ42ZYuKWHnuOpai",
-	"cCx74w239Txc1W4f9W6H+53OvDNl4IoT21iHi70UZuaUTlsG5RudgvPK2sSNiZTQKPA2xy99SIgUdFLF",
-	"uSzT4JD5uC9DeuDAW2zuhhclsMt8IY8261zvm6S2kNoyvE9/vWU7TZnwTfWZOMoHPN5vHmU+vyaI585h",
-	"di8GOXQ2QCJg01/ZyDuzso+/VG5pnFvhhrjlqwAO+etuvTD9oparFtw+5iS1Sg0NSvWGdvp9FogGQkqT",
-	"RU4AI0omdQWmm8p1wZ7cnynrN8UvkzhKmh2WXCkY8aKjViXNgKvZszKfABKj3hS4KHtSNHeCwyB5MOZq",
-	"xs/PqS364gcfE475m9ZlraMFaIOLWB+SFgpTcxiB0JMbCUR7ouAicMWjNuXh075EI5ZxZ3AKsVIOS0rK",
-	"d7KquaRk5ZLjlnaClnaMF4FHGFhENsoLI+kCRhltPOJ5xCJ1qLuGLnda2jdJu/TNcWidPr8Offi1Tnra",
-	"6JV43ZhTeCwE8XszcaSjpDIPFVlIIKlME9hW1yvBLg2Qua4R/s8mHi+ixOssuWTW77G1SyZFkULKawXV",
-	"+Gdawkn7Vo5ci8WMfs3oRuza2NK1jEwJRm3OqlS0jABFFEdpwnh84OMaclInAUn2qER7hw/+22OAx5Sk",
-	"oON9naYnqdX/3f/vHw8uX/xsVi+P7x/M/v5f/5WkKHklmgNfSbA4uJfJXbqLaTofxh8PIvkT2j+GC/h9",
-	"kuUr/B6OPPBGy1mOGDV3US04QdoOhm351ADOXNetJy7Y/8ykznnOBl1wlV7GmOnKBnAz8ew9VQVjLDTU",
-	"GCp3nb34NDDTn6UdKrDWGzFIrS/UetJwl5eB/01OXb0K1cgxeDbkxWLIO39iRW8hLT46Rz29kZcJfleR",
-	"K8uBIHOTvI9oONlMIzjdBIIqc6kWg+s+DO+WD8JEIf7dpGL8u2zvfPl2wF4K6YosBwnEe//w2/vfPvz6",
-	"8NutlZd8Hiy1Nak85N76cA66YnGSZvvDyfM73win3rsW/tDBxt53CaYn4L9JzykY3tJWdLgXmrM1DAam",
-	"yJpCF0GbAJhssKxRJPPgKB6oQ8UnaHWdwJHNZzTjhcubbp6zWQ6nBcCEU1YMTLi58GNDBWtnxL0XcJ1L",
-	"51l82+gDwTJRC8IM8FWs3bYep7wh3+hqyRZXEQRvFh6/FbfK5yOPWsPxs33yQ+/2FPRG31U7JjSUdteD",
-	"9HpUZnvHA7M+r87OlXVejEUGQE65sZBisWyAUBpRyjlQCV7o3CwhuQweil3O1W4rQ+LNolHethCWqbJp",
-	"0luSXUaEiyOrZqkMw3ZvoyPZe9vFSXgPZVpET/G6LyVnoYmTMMYjNMRU1rVqeg2j1G7AnoyHkKu4hrPW",
-	"ygvS6tIH9FH7A5eXxs8e7Q7Tc5zHZtdtXL72CsypNeVxOmcasRQA0r9c7IlnjMDumQosAa4aWCCNPlMN",
-	"xnGvtodI+YJ1cfhrRNsvwLw2HN+/XXmhLZaNS4stwsU8XHGR787y+Rhr+Rd4nQ/kiXP5fmCr80oPejKX",
-	"OksjojaoT5rPhrWFc79jSmUoik+NMZugwudp1lPqBeXoesgT+zA0a/ENtxsyIcMJumQYKXMZqDMvSm2Q",
-	"mj5sXpOyC3hB1Dp69O23367NIPy4KS+s7Tq5SvEm303/dsZEpxYUCp2BCWbqfYMeYB9O/lPWUBEcsHgY",
-	"ANwjUPvBN0zMh4d7D5haDw8QN4LADfqagst/oUrai5iRzBTGQAStl4MjeG29WzPK1kfArEXGscnygA1H",
-	"FQrWk2M4oymZxnuN6TZg4CDUyRkiFfMyQUd6BYRb0FIXvkSb5VTDCACSgQkPwf7rU/OzSSsMU1tjD8K2",
-	"WxJ7ymRzIerkzsvcNzNRhI3Ei9cqR2IO4VPMUmA4zPJGaJa0Kh1Z4sHh/VpadJFIxHByVV3A/XimfLKr",
-	"dcNZeA/MxtrlgOt0hSsikHK2NkQyyXSPtPHAeiybY1TeQJrsI0fcA/yt4LVk4qN9sMgOYLq20md1jHeI",
-	"lSnXJfxNtIKY7cxkMrSyAWngxJMFowpwqmmgj0WyLwQdABQFshaXFcpBiW0HL1EZ7JLB+8zegbyrzxpP",
-	"43Caw4ZPEeySfCuCjaA3Vl+LCNvPfNzig4FrRPpMN2TDnbEeMd0Xj5SLMGrFEbVCg9bYdm88xXoZE2eC",
-	"I+vknFR2WFM6vpwzX/jcQjRQtX7idPpis4Ollb+Od5n/mEPyCNEC68AhTVu453s6KJSi9N7KkMFwcHiO",
-	"JQSKe/sAzwZ/7RcdsMxuPYGvy3wWbBpUsL6unv9mBijkqXmnWEmq/pVCyT3Y33/5uNjDUXWiDtbGdfCX",
-	"x/mBbQJffHi/i704FsWEI/3vXA1uMQlqv/P214Pxw/sf/pD3s1/PDS7ceWOWZ0Bo1NTdou2bX18jrCUx",
-	"AAzFH5FtQfA4jlzlsONkHLnMyE0B0aFSel8NLF31sXZqGKZqZrO60mocHGVYZhADhHEto+44lxee+JJB",
-	"485TkiSG+9okBAmbhMftgkroX8Y8Zey/UW7ZaDtOOAMn0rHdgcZBenL+VqEd2IT4wTZx3ycZLVwax4do",
-	"m+cSVOp0amLRqL5QdW0mtZm2qr8ng+qNLd+9rqZfu/wM08qDolSaQ1qSSbDPX3AMtg2Ye3gpeUxfSPTx",
-	"mDcDyD7S5TgiF9SUl0q+jkib2ZssPX3X9jEnjW2yLGZKs9xU+f4TvL8yYSAUl0mGJhkEpstzU4dc/T1R",
-	"sK0v4obyF15bYeuu0XA6tPahCR2lnfA/9FlQ0ihwc/TP0YPy/sH9/UN5Or1/eii/fnj67dcH35bfHvxz",
-	"NBqPuK8QgTupdBLqTF+ZpUu+i6X94e4FXD7GkEYa9sc/tpN8FxuCJf6Zudd+itVy8CD56GPrHj54cO9h",
-	"CsOCT1lnGvDqhCjo+988+Pohptun5HVvf5+v3dbIH8TY6tCs/4IaBgU3xlu3Ozs8uP/1/W/uPbz/Df/c",
-	"7hMaImF49OinCEwupyi6+rwLRjkc7Y/GIzs1SFUxw3vpYx5+0/sCd8Jktqzr0aPRv4xWozH98yiHxBpI",
-	"fN2aaoMIQCITlhGhO8iGiKgOkk7lbIB2Wefit5T6/qF15jaqb8hWfvAukzUKHhJx2hPU2otntEMb/pD0",
-	"xca2qeAmQ3K718eVpuCPZ766gnc3RRQmNguEaDrQGDyDJ0x2cmIGMgTKozVIEelQvgr5ATPhGjmbdXT6",
-	"7XAwvdU125wl8wTzmSGUd4yPfkg40Q7UmpzrIe9BHNNzePqDP/8bo/j9Il8otcAv/hVcSLjICUDNoNzL",
-	"7tnqHJMc3XUXu30qcmdg7Bkc7UG6RuPI2/xyRzYRiZWZUr8MchNBe9TSNYL2UurZCLgCnFNa8koB+wx5",
-	"B2N2xFUt2BVKbzEZGSqJXmV5lH8ZGKD6dxzIa9V8T2+Hz098M3FabH/pBiLiXIACu+wn6EHJTDqi2ybZ",
-	"pCOKtAWJrtCwdmNuvTOeeEHdH6lWMEmQcr7epqhsvlUCZqWZiaAa4Lqw/nkTvcf7KB8CVjmPQDKOuH8w",
-	"hlLVctVKngmGlUM2lszlew+t+PB+n1Fn87XUUnpS9ZOMEledet5qcw/Oyb1D8rlNpVXZ0hnFnWJMyJao",
-	"VHg/HT55NZOOvPOvtz+RUefO218Px/cO8jadtXuqp5ZdrNfM3u66xn1kchkLb4nl4vfgDl821mUMZGPw",
-	"Zg7azKtckTd+3Z34Sw2FD6SRKVe58bfbV5aeiCi5aC9BNhnB+7TRqjPrwwcPcvfiJhMWDTtnwkrv/Vxo",
-	"F8tIYw7BjMU043HD63EdFxwVbq86Lx1KTo1Cy7HPokCBbCYJtFEL2cp83BPQvdeuGb33vKqVf47SIkPJ",
-	"+ksugUE+Auqdyx7huD2ke+KXagFMZfJZJ7kiZI9XjrX6uibr5UJOL7ASC3SQ0PdAoTjRBof35cwVeurc",
-	"JQPeCDpo7xkHIk1GkqC/8ruY8wrSN4ZvDq/xmWq8/b1fbcnbqnNv61da5KiBr8dY8PFg0C0SOs6l9Qrv",
-	"4B76oHHfdAFxx0TjPhjW6KkSsoaDcnYuFMA60FmiKlVTs1jtOIY+BfGEi8Ej+F9LkC48T+wMFauJD+w9",
-	"lVWGPL5ZmUUIEl+u2VzKphRFIpMUCFw1V9IuG1V2csTlmdkTa8tOreFyD51RV/zYNV6lrf8kuk9X7wnU",
-	"012XtU1tH8LOqRlHFpmysMgykpPQr2aEm7RX05AC7mUS/ZClUEGsjqeNQ+vgFFmM9zNacVkkUcA1W4xT",
-	"CZ4+QHhyMceWJ0ECKLywCW8xMEureDdrgTCUCY0iFL4dqK/4SR/Z/6a2/BdPG7N45Zv0X77hpmHNwG37",
-	"l0bqjeUm/UBjEXAmgdOeAcZ6nFGKQryC68SNewSctZb7MlNPWDbC6w7hO8ceNX0cBCdC3KrrKEImwLlf",
-	"2bb/6ejJdwxwBi5fgAvek9N6os08GPf8WkHbIz/r8UjW9YR7aIEI4ovDF7EnaCLJ+sLcpvNqwZejHR4v",
-	"4eH7+8H9Y3kDv3pjIblPbyHj5eUFw+A/etWAjj7HO2E+N5rrzVXvWIilSJaQoaw9SmSrXThGqp7dWERG",
-	"qFfagnfMc5dwUq7toYpN3VDkOy8a45SgXIw/XCNDJjjD+iIiz3ApfBr7gj28NmbJmCaJ0mKd4/qeNVi6",
-	"79Q7Va9vQriLB4TplkotVLPZGlVDN0jt0/OqLhvVkxhf++Gs71gs/lFZai8fAtJbDOGZddUc470b6VSq",
-	"/krKZT1V4Ktttz9g/v0CX7oCeCZZkutKV/m1iPc9jGunSgubZtQr3ZxmA5JiL23MBWdCYhy2T07qLcl+",
-	"67uK4gOtzRKjYahEZaz2s2GzOxSPjyWpgkyXWwoixFNwM7wIm9rBVz7c8psEHK4N9HMKk90VYqwfVhun",
-	"fIJRnOtTxsiKvgAdqe0lk/OgKR1hsMcRvpWvF71QurSTXOrw65itwwG6HOrE+A9kHPHFfAKeIJr4RMHT",
-	"4EAGpdcqxqZQdk1uj59zoOAslRM4MJt0WS24l9YZ5mrkjDG4J/w88H3CTqVDTa0UIJ1dVqWa0Le24Hvr",
-	"FnClxyOwF50z7vPm6dKlOHy+jAyiOP71dhGxPZFGiszSeUOXy+YgtfWTLWez1L/QUxjkbNmojdDFg+74",
-	"fGn0kF4ZSvCerpDUs6jEUPA71YHAuDGRl7i82kzm8mfTVA4+IY4cKoP+g4U70P9Abj1Zy2busTD9l/Ac",
-	"uGXsco7M/3RpVxPPaxrFirgNWmE5QcNu+gU+DV8kxT0mDC66qJdnlZ4s9bkCS80KFe+5aVYTsIXmage8",
-	"He+At3okks9eOpW1alCMf6bPQGfcIcL0CGKbUAbhOhmtNhPYFjgyspmLF08xBxJnSUXdN/h7+6CqWrRJ",
-	"ZW/aaEk8I0pQtAs1hVWG29/oDXBWFkxiQB8JCU2bylVTrC7jY9RhVK6a5qFfexIigtLXqIVpXECoIeZS",
-	"KkdzgScY9Wq4LrhB+gmLhM/Aeq+JUcP1VRwwTb1MstppuIhHp3QZknEW0jraB5tiVtyEehtmBY8NAI0H",
-	"rpDsbjwe4xDm77nYBu5p+9jnRqF2mvPRDrAI7igZ0hCzdTEHWdJjGfbTlR9posEM1FQGGtbxpDpz9X6u",
-	"bS71ymu08my0dbb7y9FIcKGlyYC0c7m8vwR4FS4cpCW5kFNkPl/vf/Pw4bcP9+99wyYpasTD23qoiofj",
-	"EYOJcsQg3X4j5719abjBh/GvowzgbGwgvG59vHs7weRt8nBrMPv0f8Fm6MMb8OOkOyb+TOvusapVScJN",
-	"qlx/65v1s2im5xAE3TcT37uHym11H+bU/Ry657Db2P+DTv9xGeAKHz16cO/hN1/vf3twuP/B39DtXdzP",
-	"bd7h/rdfHzw43Gnn8isfAjN3WXYOltg48fvprIG/lMtaNcnMeQ4fNsANf3gbw54e/bT2wOFovX59T63g",
-	"45A9R7cPS36DmCLEA/3Qh1mxcwghlhhFbQsKfXIdUvI9c8YUXe3oPVh6q8sVIec8f/KjzLMc1ZBa2c2f",
-	"pkpHP0WvAKgJo/FooRps0H+FAi9LD6NSvbv7h1/9xfvh7n/4LW/8CUD8tA8ZdKFZf+FWtNqDUao2lpYG",
-	"+yVL/VicLt26aV78l5BLZwqO9sVcGMvLqhpScbXBJqg1C2gzvkjrVGphFaWJgF4s0SGEb3L0AQf/sjtU",
-	"s80bBkkYjTwhn1S81PwN+oYKwnfA0roTSuEoxLRWsiF9+xgF3jhvbUShnDwrIrhYQEHtmBWGK683BOtM",
-	"OXPVmUZECkT89Kt4asrVdUzSodrWpgMKAY9v8MGOyLexGG7nqIT3fKfZfK5O3Es8O0dYHTFj/tmyxswg",
-	"cJ9jDA9lO42jqYZWEwiBcT+8TdNoevk6i8ywnrES7abFZnzO7/HZm6kh3+4/aXIzu3qCi3RdY2hs76rR",
-	"ru0gqdjea1INNhDN62zNCqUBxXSLmb4LURqqczIxWfFHYojMYOriT3nr/c2t1hfjxqL1iYX8d/ZSjcMe",
-	"9VFoAB5b292+Am1o6d5ujYbX/cO5zv8BtWVlPpX0k9dxnMkqS9gvNJXEjVhmCVD2dQHpodNloyYxtGET",
-	"gcf1O5r6bEJuoQ+4RDplHVRp8M+1ggLHglDY2XeROLul96ZrH1XbUJV+H6056ETGAT+n7q9hzPYQifly",
-	"fM+SWtD/9/jV9+IYh7DRypfxDVibI4F/3B4BkLl0clnVtc1ZMjkpmGRxeAqlGSbJqhVWt84+aRu2eYKV",
-	"sP1rdaWinT3oIicpJMP1saqDhZmn2SGRtcPVWewkxoL3PfCAzbzraJpHv22V+UInbNiogHNbQExVN1CL",
-	"gsjYlVVWls1pBaH3xS9IP4hIxaIgsbYgb5MHTdcla2k+/t2beaFvMsZwg7AF2MLAqK64Bk+pqeSLtNH4",
-	"9QtuvrWAnhdcqyDWBq/OjsWtepPhGyVtfqNXXaxT3uhQaAdvqfShvY1G7c3XqnQxjT3NbI8OGRznZqq9",
-	"icSr2No1kq9iIz5TqT2k61+Jm2+KkwSL3BdwleJ1Y5w5Xc48LxSQsAuR6PBYZUMax01Uil7DXCKVGULP",
-	"9Bg+zJfWCfXLUtbCeVZd6ZDacmOFODdfPhSViUHTGy6hPfEKhIPLyip2hPnHkSk1ssI2NLlJrmUR2O06",
-	"W8MktrSuXam6cxy33lsEIMToa9Q+wnAQHZE1kowyeiXmwJNxHjtAB23GDspFgCS34BYNsH2Ef4S1CMUJ",
-	"crE7sAHNcuE2qXwyBthzOQ5x6ZHLSDpyQctinC4KMODYDg9klqTcbAbrugIIcCfaxFMEZvGkxQq/8TUK",
-	"BwbxpAUeeyywm4Ec52sYb90li6ZZbVA2L3BsxUAJM6/3PqGmffwHPOQtOcPhV3l23Mc6s6fi3UtwSKI4",
-	"7iMo5pUGPTTnaRf4K1orv7J0quEs+UCAcah9J+35qYE8htS1jvuClCItXo08oHPnsFwFGiKmMi+/HWlx",
-	"9PoFhMx/ZUF4gH6pynboFX7fpT+qY7reE+MGOXOhdGh825SUbFTT7QPWuNIzk8HFsoyGBIOGfQYT8aIx",
-	"Z42cW06e1JTJ4QPNqUo1Lj7YraW24zaCDy0JFVYeh8o/5AAfC/Uu4ArMlWsQ07KyzjSrPfEME3GC/dq8",
-	"o8r8nTxpTqsGJzYnwFGMEcnGJ1RV3cILmB3qfS5i6upCLJMJ7/1T/1Of8I5VVljVAEAZkrkz4s2z4xP8",
-	"6d09XAmqR2L9/lvxRxyHePby74inbEVCOfZPOXIglh+I1/bvKi2cVqpEy/m0UaXSrpJ1eIdrK06Ndo2p",
-	"hTWQEIdT+rN4BoomsGgcC0fEUWh6zbmYFR3lqqEqQ8X7O/yxvAMPcaLhbNkg94avgsEJ/QTQAL0HCsgd",
-	"H1y3J44v5dmZasQPL4Q9N5e+PgNahitnhV3O5xJ2O0bMMNr1mXJW3N+/twdTiAeN8fU85KR/ivX4TjwH",
-	"jVFHHIU509GeoJJfIdQukdd8dA72hvc/iFkY/o2r2TSm4dgNWERwCYji13+OpqZU/xw9Ent7e2PxTy9S",
-	"8jcfCk+MlMtpHRjcxt3iXxybQ3MOtI+z8Mja1swVwV3x3EMRQi/QSAL2hGVYyEbOFUywNuaCLsiFqmvl",
-	"hbB4oSJVwJXhHR+XsSgaSUe4q5aLbcDA0YJREc9lR0nxIxm7C3GORZlgYz1KM4Uz/uXZScHpfW7ZaFX6",
-	"MqNoRwLgb6r5Fcqp0WxaYwvF+b1YoMoKQ6xCcvG8om2SnvkkidOdklTFOKwkrvsb8sHZSl8AS2uqkvLn",
-	"0TluxyyvEdNqsTokCanR+jj20jctgyjgy4KjrCP4KjvB9sSx0qUHnw22SQwGOacCCg0jqOO7vKC4OtVM",
-	"aINEqGqrONYf3inJ8QYNQ5PfG62o3Ufiz9R0o6TDEXfaq1yss4YF3ph2z9X0IlAsDwx2BVbdOrUIskEb",
-	"yaJNzDjUAGV/IF5Wj9F3fPAQ5ChPywm7ynA9oqrwCGXJa2If6MLnpJzAleby/R3ouEjq44gjqkPb0JBa",
-	"NHBEHqxWrlA8SwVJWRg7DNZ9Dx4MTxVwYRTBZAo/46byK2MGqePHQrEH7PUkOEJsJJz/d4cBO+68lg3M",
-	"vmCDf+KEL6syhfEh0myUl4djkjcFSe+JF2lhOKvIbAQTLd4o16zuHAGDLgInDMJ6qNg3l82FKqkY70oR",
-	"li4VNGl5+IgrhyJF3H2bIOAZE+AyaB8e7N8TlbZOSUTRvb9/v53lHu6ewIYj/KOtasX6VN+QeQT+bM1Y",
-	"cGkLM62zDfOYenMZ+6aM5mRhBKgGfk6Dw7T9KkBB7m3dVy6TGBw5eYwmdLc3yGkJZbbSYgY3E/MxnNR3",
-	"0sVqyAQdKsuSWeieeOIhReFaI2bKvwXdd+UhCOBeIIYoHV8NMSJtHFN/4UIFHNeliz4vp3RrWC80miGI",
-	"aWKHdOGMg5oPO4c3fymk+LOjwL0/EyWzbAg/UEDin/f+qTFaZ6q0RQMJB2McLeT0XN053NtH1apyNXz7",
-	"nRf6qAomCABci2hvn540C6XlogKUkb39vXtkLTlH3eOunKL37SxXTOQNbXEu3zLkDzIB5UsxVmlADYmj",
-	"WDXoUodETZK88YRaubIMI0StRh8CkHqlhcIYUNACAnt8UY4ejf6iHPk533DapqdHnOPh/n5SEQv+TITX",
-	"uz+zSTMaU7andFA3qGusW15w7Huw7vf3D/raCwO8+4OWS3dumupfqqSX7m1/6blpTquyVIT0yWImLQSu",
-	"eHq6R+ORk2dor6bRg2IKInAppy7EgnVk4tGj0btKcd7KIhfYiap+igCLSWigUzEFekio4BqiTBSUp7VA",
-	"dJSI/5WQw3E7I8wbrRLIVDisEaM24KL6cdSUnqbm4SZw6j3bD9u4ntNl0yjt4oi18X/j5VWWVCLXrrST",
-	"74UCqUtUlt0JipytiIb0/SNBVudinTpfL9eoE++Gx6Zc3QZhcqjFh7aVolMl7DZPhg+v2XRAaBPRXMRn",
-	"ZX872f/YGH320U4WvPHt9jfILFx2TuIbwv/p8M4B59ILc6NH396/9/XBN/dzZxP1auwRGPjdNHc9MvM1",
-	"HvkE87q5s1skhVY/PURA3nTiEAxaxSFyn5RxBjSCVDzqABDcGENdYxNrG3TzfGJ9bz4ei1gPwNtAHFhv",
-	"49+EQVyL6jZyhrJZTZqlpmzeXNX+J6D22jUU8oBA5VFlyEWPnrFshks09qRJk2uP+cJ3U6UhIDJmoDiz",
-	"J75npPMqKPlw+S4a866CMaD1TAvXrEiXL0CV4YoGFHXPljxUsgJ4mQ0wYYmfoH30njarN0v9sS5p6o2R",
-	"oT7NNU1DyB0/DNqgnFYssKKrz/v83d/+xvfGPTdL3T2Ax+fmEmw5PNvaWC839xy11PgLvyWEyQ8sy8qN",
-	"Ho00KM6jDZf5louCiNNQE1bOVEwDxkN91sj2Td+vtiWB9yGYckxQLTac2I7ahpb2gACTxl7G8436X6hg",
-	"6u2ymGUojqh9VhXBoICB8hh5721oDEIDIwjfo7pHWDXQCL6MQA0zRBMEbVJqobhoImoC+AyAiKW+ExpS",
-	"gInDfEHgI8BuKamGbfFYVMwxdA7al3GW6NdZUaFecbxcqIZtJgADFbkJ68Hos6K1VO8dtFOjnVdptuqS",
-	"deOdYhy8NueBKJQUuGY8CoY4yuboOsq6OZ3iiE22X1n+DeFBbadSz/dHL59xuR5o55elalYx5ygGzqRs",
-	"KA0wSBE4Hzy4R5XpNoXrr5Xx8UUGPSwNY65QVEvfwCL8TxjJDUBdfRjnWUZc+rtk0BwNeJIAUSFt5tZ4",
-	"dkogGZb9SiuyxAbQn7QAGS1huJ61t9BThdhKxwqqVSMoApDoFg3iny/zb/Hy71BgPDfBY8fOsqty8sGy",
-	"fGTJlPXXw5KPPDoW2kjQoWSVYxnLM2gypVJLEREt3YvEtQg2tBiRTCU+eyHTOEbH18nDrR+ngKyawxzW",
-	"mRMt219oelu4U3LGYbLIgVpwPiGTL3PU8Z8elnP44OHODOcEXdveegSto/9YVojlDMZhdJRL2zuiXzYO",
-	"5wvnKa193cpU4KmUqdBGfimMgdWqM0/Et8sS0Lo+Pc+E5FcUHVbXrN6kRjDBwM+wylQ4KElthGpyQnoP",
-	"Dko28AgdM4ysRoGGjzmh819G8AlqKNTugqkS0lZlEZTCtoHO2fucxF5Q2EQr86sAySNCDv5sKkRmDmzO",
-	"J1SOuawG2PatSRhYAoQI1n1GkeAaom6JEW/gGatmoVl0t5HIZ7jG3porl+A/ITdTL31geYw0UJodzazx",
-	"epR7ihHv4p3hQjNrlcLKWq3zSDK2drjkbeiO2Dj19tENNzSxLUYbT9OXKhD1b0ZxvJal5wlGIozXgx1u",
-	"hC9FFfObe99883D/mwFWoXj2hmmRyfMdty0DfFOMG6qIwN4wcjtNbFmXK5CkXibjGCpb8FiCAoGr13eF",
-	"e3DXG5MqusPAJfFD8cg0uZEkGcvX0qq+JBljbY+3yBnJmqbCBjF/oDC/iL9Ng9R3FJTTIvGPK7p4/tCY",
-	"ugYbRr/ZmL2/hB8vTMsy4z2oXYdw1rXLNd25Xm4TCnY5ioSzpm05dkYEdT9Wv2yzlzemrh/L6cVHdbq+",
-	"8Uv2u9v1i7qc6ZqjWlZEvoNiJzZer8sQyw/XfCZPBGXUPgSUsVf8Kb2IQUXKAECJI8M6aphGRHVjyGOG",
-	"7XrJu4ipJZRdWSvoP0rMaCsSleM4L8b3bp/R1PiQhmNhInVDVmAGVakScAwYrzbJeDM+F1yc6BJcFwC2",
-	"XGCwdOFWXb+pv1Ns7YgL1F4QXGNvL0qWgJ7Qho3EuNoER9N7t3uwmFE7J4ugJj3bXSvR+/azcrUSsf7O",
-	"FZpVIM61UKpolbv6VZzlHOPemI0bOyAfh9o2kdlvU2rLhdzdBJ3sKLJBZ/3KHCbJBC/XVGoO589GHniM",
-	"KM/3txiXk9KPmTe21OnY88Ho4VbSCoNkk2hl0q+AJ7P5eF2b3HRKNpmF45LckGmY1bgvXHHrgB5tUdvY",
-	"qRwVts9dTctrXd0DTCfqI1iLl26jrRiXN2MpJmMp/WpmLK3goPHhpQ4xNIn0/3FNw4kEWxvLeH41YQQH",
-	"SZZsw1Fs3UtzhORafk/hOYQffMvN5BHWxmzSnSkuQCtdQF5bC7trcY/b0BPXYNA+58C7L8aCe02DLJUP",
-	"i0F4N3r+r2KVZTNJ/y1+Eu9T1v9CSsrhvreyUGrGDLgLq2QUMI/ZYJt8vGBD+IcfwkexWITeeqjRzyip",
-	"86mqBgNzbAep6xPfHWGkHgj/BvMvuuRx91f+68NW2730Vwa/EVHjMLhpcx4N7842gSoiNyQLEeQmSDSK",
-	"YtO70OSGSCNfPPkgg/P39mPS5Ray/O2qM0aHSd4aQQPr6+d0P6AYAwE9tTkTFRPuq4XSL54KroAerMXe",
-	"VoyOZhO+hrusL+TuiLq/TWryoB693I2DCrNBFR+JkTEWCZ7qBIXkp7eghjBWx09vP7xNCSTKywm2A24P",
-	"cWfY7A6JYBT26O0mmhj3+BkAGo2bv7//rbcxQqcko9Jtx19Dm5SeRSCu7JeMNaadMcLUiGuj9Mw0U1+g",
-	"ouPTR/kAd/CWBMLv1WUgkGHC4P0NRR/BfEfp7r8pee0q1PkkZP1H8vR15pHkhhJmKpvBn/ZuhEnfZNv3",
-	"m/KVJUwbjGzxNvI90aFnHw6NwyywI49GYpoo3cVZBDLnh/vs6p54N1/dCUZYXK6euzuF3O69vLt2j7c7",
-	"03HbDP1bMSxfhZSfcpBISso3Qr536Zlf85aHE09hHgiAaTcaB1wk8WAnIFpfo++UX1eJuoJj8qx7I3/G",
-	"62Sdyo8V3eFv6Ex/DmR+87cETG4Xg8H9Dbt5GZFT/q1dPFe6VHDdIu+lcIdrnspFNQFkrV4R+BiR1myC",
-	"c4cAi30C7aL6G7R2mxItd9EjzsJkUmn2xdMvSJYNOGcfWZAFEK62HLtFWLU0LHiY8ix7pVfcrVsUX6n9",
-	"jx3tgr3S0dhAiL9LxDmJuIUxF0jpOszr7q9V2ZGGs8Kop8WN13SEp+aB9tzQCPV8CyKop5vPXwK9vkTJ",
-	"K7zr3vemNhxpRvpi+COyTgONYfGLnFy4kdERBOvldmb3w6KUnwOB3UJsIc7pBsS/wA9/l/6uI/1d/dSs",
-	"ccyBChg7pxDRyJ+EIDZwnbO2jrYn/IbHA0gnB0PfZIKJyuXrOKgWHokYgbue1g06GhLxECXtyzqcv2tm",
-	"n7Nmdp1zShAOA3JilHZN1UZHgHPKSS/dQkLoXDdn3ghi0SThERap8lAL9BW/I4sLB2eErN9WxzFinkhZ",
-	"lWKl+lJ5cW47RxHCW1B8Ylh0UnicEPUHPu/AOe2GP09Qm8Ofh9Uc/jTVhx78OJXQHr42M6d2CfQaHjt2",
-	"q95RGPszIr1tAWFMoV9E+NcbJQkEBTcHzmjKNuC7YTzjrnq/MM121gE8IsM6CDOZWYepy8g61o7yM+zo",
-	"98P8OR3m3U7e+zu6XD99gwpshGO4ylQcyppDmNjG6NVfIIS0jx2kRgW9cxpyon9ZKj3lyE7NwJ5aYCdf",
-	"xJGmA9I+1DAJLIP3HUzpCkfcnd91iitGZQ18b5YecmnpzpV2sNmmwfBIxttwPuzSo6x04q49ejZsVKmm",
-	"VQmh2N/7BDgRip5htYQIlRYw1PbEU+nkqbSqA0cExR4q6JCrR0QRBMKaK9piArNulKzJmbOXliXA3zpA",
-	"bNo4AUsiZKhGQlU0QlGBwjtTOI4T9YwioD7Cc6fKgz2zXuNhjCxDtWM9Db2K8HIRCpvWU1kGYvXPl4S1",
-	"D8821dm5i6NbY6UnyrrvYLK3ZCfFtk8+Acpb6Lg/1BMozEf4IPJWi25jBQQi1rUcgS+BEZwQdSI5E/0A",
-	"Zd0QyNvUyFrZqRrtiuAGWaLLxabUWizFIKSgJ71e3Co78EjMlZOldHIMTN1iKRUXAS0SP8YvS7UE5hLw",
-	"LWAlSlXLVYJ1Ec8XPQ6dXqpTcQ6FNUKdCHwIS0dQjgi5pCyrMdwW5/XCuZ0CynqtyrN2TggftXUQ+1LV",
-	"FQKloRKDdxSvgc/P4AJEZM/AwC849Kg7qnoVAJ/5rRnaMWKl7ghTj3Xfz5Z6LCR5pOGq47oK8ORULm1S",
-	"wIR5r8eFPkUv1554Q3nKXnpTnIGZluHxucxFn6PmMZHDNuA3LMgTaYIC2qWH7gRCgC1LkPVlo7AawDgC",
-	"fG2qusCA9VT2uZRzKPzgEbmzExJ37mC6D79KNECXEvbfLliWS6JZUN+7JU2u5Xn+1VyK2kCvRlzKitOT",
-	"tJAllbwRSVUvT+3iVLlLIDguWVtFPP+esULL+YE+3MdqdRSzeu8hF6u7qRBWM3XK3aHqLG32HyqdnVZa",
-	"4lC7tq8s2yf6+a04xcajB/v3NizfbrdmqMm8vnRHscwHn0CqZSQWxtoKimNwRtnczJV2Y7G0S1nXgGuN",
-	"rCQxoGKJjm6+qbnUWDpVitmyrrmP5Iri87pVUIVSH9sdco/l1tiwH32K3CmcJV+v3vSdD64w3G+Y3bTu",
-	"j6U+gfdzKG5R4nvxdBwyy8bixWshy7JRFt1DDZgB+8ZG9de3xJxvQF0Z7EGEpYJ7r65mn78DMQmCmNHF",
-	"ohN6ewx0NEwgwmIsYVE3yEIxy7nfqgr0ewWIISh3QydEAMIrOkTmxjpxsL8/3t/fx3bzVlGc6RDwIRya",
-	"h/oBGtlyFq5N+0mvuo2jeFMnojeF9bpwi9iBB1+Tlm5hrxybpi/dllGF06mwOfxUaq1KmlV4+wazczes",
-	"PK54HBGO0WgheTAe5xxHxOHkuUHx631DO2DB4beD/oQHa4ulmCpTxaAxmDIedAob+IRZXafEFq7AD3dJ",
-	"/c0qgEdlSdqfTlIUiT0arWIcOFpw2isGJqQ6HBtQbCwKx4gNaYQ9h5XW1PgY7ylRBR/VD7quLpQoKHBq",
-	"QkcOi70l5UGxHvdaHX6UfHzh3oALwGNplfCvrMCF6VeHbjHn4rHUH9sS81jqLTm3sM/Vb7rUxWOpM1Us",
-	"riViDEXQJ6GYrBeD3Lr8rC9/QQp1Yk3x1X5BK66smzBhm8YWwVPLTzrpehJuH/OAbpPuuIs+oguFPz9h",
-	"+tl6HK5fXbwbwiIFJSis9dVicInDIG/FtnsqenJFQ7JRBVySaFtIrUGcDtGouQHVsDEXsQGaNeHYftsq",
-	"Y1uhW2C5gQvi+G6REVL7g3jhwQ3T5GaS/K2G7q7F4/J8N5C3tzQzDYy2qf50Xra4qZ6EKztDubGUaqxD",
-	"GiqOJ5Zbxo5PBACCYkTCh/6DU8p6TxUYjBPFhfw3sRJfOJB0CwA/Ku5ASwmKXVq4t6ysWzanybtfWW/9",
-	"zvt5bvVIUeOfwtMTe37DbvT86SInu19up6z7TZ6uE5W5SXY4a7F0T/6k5fw5fO5+3ZobSsa35P4hfBz2",
-	"sFVWFHJRFcI0oljUy7NKF6hoejGEjhD6ZxKQcvLmyFLUyjnVWDjRstLjILSQICIKBlkNRZoDMggNtyQn",
-	"L4/MzKKK4a8sz5VxGHzWhHQZNkJDwFjRRCNRXItEFEqXE26giOjvcMDJS9SX1RrO8G5RL0FGm/RB4fUZ",
-	"9OKV9NvMS11LDdh+UrYhGPaL1uFIRvseev2s9/V5Rz36jqS9yCW7/UW5W6OC/Y8q6ex9YQCHO3LUHQHP",
-	"3qTB7rmu8szS43wFQaRye+LvXRbZKLFoFITBAPsi+N0WqNgj8ecCLRtTVhESmYQrtfflntwkNd6WYEIj",
-	"/TSiyRBx//fo93xd0CsKMQMVhqlqXDWDvR1oG0leIB6OAUIn3x0T1o4mGKhYtR3PnHY9jpcnafe3SIbH",
-	"cOybVm89JJkuCFpETPkZWERg9K2hDXULp3hL6ft3GwW+5n4d8SgYvuhJNmil28+RIUdx54k94/fIcCv9",
-	"TtZVmgqYvJ8B7ceeNtNEj5TW2jauJwCNfWxp7RpH3q/ylfa5bezEoBzYlf4j7SNVF40plySSh7faWSl7",
-	"4lk4zRSzzqA2IZqOVX/rcrGv8FQXVhHZQ6AaeOJMOnUpVyADyngDaxN1DF36Ur7aYFCXKn2Q6jMf5Jp0",
-	"De/QuSFSRFESoraWTjRSl2Ye3KYUYVs5NUfpEwjovKpDuEawN0htLwkzZL2qeljwbdDD50q8eBqS+KBT",
-	"dNVyxb9WPk8ovjgeqfeL2pQqWLtzzkV7UbXL3IRg8o4TEWOVXtCP6HJsh5CPR9atkKggvOh2ZeS4bhtN",
-	"FhC/phDb1jS4NAmqNIF9yfLLiEvHCYfZ5KaB9uV4KhMGcNKY5Wmt7ABOz46WflwR2WCN2/Xa3HDOzGyG",
-	"oZD+u6iryWBfE49XguPffFgl/FnZxJsQLH25vFAYwZPgENpNcP5liHsbTR5DHgy5JJkAAL8E63UsI8D1",
-	"tYo9DYtDWN+n9QHF8IS+IVWLyZYIhIf3B4zoSMyVa6qpcAY3G7a60phCQhDQPtkBjFg03klV9hYehiYG",
-	"h8oQxbyC9r+8aAhP7lsCInzB1t9mxXU8+BlXsF+c3XFEua27ZFm0/TJt6tPDzBOyikIN+LnU8bBXGHDm",
-	"PSRyNlNTF8LKLU1gVmFtb1FWs5lqlHZCIwjuOE3LYaU2hJCDD9CvUIwXYqvoUtbcxjq7PJq6Vzpyy9uw",
-	"ElDrR5zn93GtBGnfT43utReYpZua31Dpt6Ax3PgqRiUju5CeiGEYGSJuc6HW+T3C6gFSezu+M62z03eg",
-	"B6fUtO0WQ0M84EerajaEPPppFK4dGNEvo7ctRvFr+HUIfHb37vUBim0pyQtJNpGRspoCPr27qdCP+GPc",
-	"UE+Vk5AA22MhwWe+JMu15DH3EefOoUW52ychqrvonxtkTuM0765Drwp5UCsSprisMznVfPl+fGsDlaEN",
-	"/Dqktl1qcmZxuxRJc+ghRQxabK1asiy/2fKgnpy/WnME93LffL7iTgF0OTpvVYbZ5PV+g35n5I3JKzHU",
-	"xFt5zKzFcE3T4bKYcmiX06lSpfXhVP5lSiOEn89b3WS8NjoUEL0+P87mq1BSwlhIKwq6bCetxSq4zEp/",
-	"rDi1sDllJSpu9/e/3RqvP9jl7Rc0WL4IIQp+aS3rb/GEJaSx9d7YlOWyIazbtivgmh1PwPesX/ha64DM",
-	"pVdMcRRWiFb3jNHl5oj+7a2FJbZqj14LWSvlC13itb87GlcpRWyl9SF+xe0XxqWHjtzmdJrKhVuG8oF8",
-	"2y3k9ALzvn0toIVcgdfEjuNNQiKB1/IpyunefihZG/PAa+kxuaj9LrczgEsRDyImo0dHSFp6CYMdD/f3",
-	"/fj2xBFnnt07DDaFqdTQIC6AisUA1s7oj/DA560kvKZp9gllvAp+C7Eey0w2XUijL8Ir9yPlGq6R4C0J",
-	"WpnIwhhnfmdzUG+kTbNQqLiePHmdhqmjB82X4PPBut9HY5VF3dYaMW1UqTSk5ducL2o9rPYN+PPkaVVX",
-	"7rbQptMuPkWIbdJ/1R884ANsdQyA+HJAUlKnlGfCWjQ4E8m+1D539PCok34SN832CBSjlWjMJWJYhdcY",
-	"DAk81U/MUmMArHWycbHIZXgWjjCG1dITnNwpHe9VNkYlDu82LS+xlz67S3gizdi5qHQ5pvDcsAyfMFxl",
-	"E17MFQIF2+Rx91eY7QeOsh5m75fM/AJ6QZLSBSNj4Bwr5LQxlupGAWHsmgF0qgS8GWC43qiFklgWJdpK",
-	"veLaZ9/3E12/+DMguLAUV0ZbCF39rSINaFO9lLABtCZ+i7+yISq8uFSnE/iu6EHs/VyqqYR57+LnuL+R",
-	"shDkiLI7f9cpUKeA8zMW1pkFqK9Ths6OZHSD0Yt9rAGSISacDDHIDhsxsNQ7lNdNAxeNjXAGnN1gV9ap",
-	"uSirkmKCEJOJ9Y/AWTqyrjgi3+5crki5oMqsvn0NaaTzChKj6cB5tWZbzdanSpbf8SSvHnuMjOTDeIc3",
-	"KFr5CwOvTRdriwM+TaX5DduR02kOOJPXMh4POah3o/U4f5/73Kl04HCBzyVMu17lkm7vw6HSRofbDKLv",
-	"qNxOX4bRpz1Wt3TzxUkdo5/0E3j54xBQTO8HpUx2F0N523lX/+bXK2dp7Xh4B5nt1rzo5D6Xde0d6IOO",
-	"caNcs+o/xS/RE9TaZbaBK4w9XFPYyJ8njtrgkhgv+TMZ59CYATBrZo5OJq0u0w525AuUT5Tk6+MAvHup",
-	"MWZOGkBd87vzsYc28voCPIuaM2Y0WuGquRJ4HcI8ZssGNW3/NJyuSi8TkAl29GIsnc7V1XgDa/w7o/p8",
-	"GJVsmE7K36OTdgVWPDbzzmpOzbIuGROWl9Vn+aUBEOBD3VtLpHDN6tOwRwbUHZL+3QJLCgEMaaZ3xDwI",
-	"SdqYmJ5ifR85UStpqVq7mYmCnIAMtR1Db4lZ0rQwkLGb2jA1elY15EHBoVdGj9twuZUVD/bvYcsE9hrN",
-	"ZsheDbI0HHrwF+uQV07ZQ+tIw4EFknukQatJzs7sRTNa4V25He/MhNZnCLfzb/jVvnXtBLujWWbD9p6F",
-	"hBy8XfzCwu2yRkhfhNE5CDJtFOo04QGTi7b72rdq990+2shOESp5qbzG/jpVwbeXXv2kdPkZRGnx/F/6",
-	"Pey5MeP5V7Kpq6438POmV9aZB1LrDhGE3OZdb/YZZLBCVI6Y3W4ZiozbKsYpXplvGKzSsiR0bjVPuH+o",
-	"oDXfSN7+UPxO5v9uZJ6jph7SvwlzUamgVslkadl82ydNxXiRiEOVhIx4CExzBkkYlRbSxtwtUMTg31BP",
-	"sQKZKVYrqeIdG4rltqpfpBA46HBc/aco6JVJOoEChRuly54D5iUbeOMHqiS+6+kKnUVlbp0q/dTQKJ9m",
-	"5uWiD7c6bG4o1BB3YB1b5zdmbg3IOrRV3YLxT+O3wwFmd0HgSTtAicajELIPlDF3Em8HOckBYGXpzied",
-	"Gj74HZEQKBcYG8IB6izHz6XG4hHnqlGcTR1b9bD5Pj8/f+P442Bv4zxgUqUL9LeWS4mJnYlaQxdXWDtN",
-	"kNWq3HJ8+v2bW7Cz8Zz2AGTfGuI1BqdSDJ2qQX/0wW+MsEO6r2UygqRPF5hoyH4hHTW8CnvNAax74sds",
-	"Wj2dnnKcdkgVVqiYNJvWqFdWOhNtE3ql8RXcURHbpiET4/VeOCBR3MNTRWDIGKVdBR0Ug0Zm6pJ7ROWK",
-	"4qLYTMdRhYVW710y0j0obuWgjgoRB981gTD79o3ylNO9U3o5h1MvNTwWVgUOCs1w9La7ncAT4LU77ySe",
-	"1ISv4CE6wqaSL54krSZfv/IdfHHJtckktvn3cGN7YG+/COEsuS6ueYtcE6Y8jZFBGxN6LLzdHDkD+9oA",
-	"elyWZSsiAH+vNEV1eVTRKSjmhVUuFaIm/ooquLwSIYT8l2uWuapKR2V5o/LUrZm6/Rhf8/SuFZASZClZ",
-	"lr9R4NyjsvwoUlQWnm6rtmEi2W8Gvg/+ohTtMGj10jIEZrCS4s5S6C4mOC1Ug1/NanmGYkrVtDWRVvxZ",
-	"OKFwZ1LDKWyvNqemXGVLt2cI9BaEsaMymSVVcAwXOHIPSqOSZZmyBLrl98QrmNVlZWG1xFJDtTlNTXEt",
-	"+/t9Fy/xkN1Kj31mnOBgCCfw1d80Js0x6yyQP2zmJbj43vOizSVn0qBQ48tp/u6Sb1WgDwca87gSRoVH",
-	"npY+EPutMK+u/WRwVE0UsvlKtk4t1lG+GQeO0QEEClx9NpQUWTixILXNKD/wmWV9tFECkKwWqmQPWEvC",
-	"sHKGuTnkKKJas/JCUWS40uD6Y99gKPuLokejXIWDgYUB2U+5FgSxLQLAR/B4oZIAJF8sCNcGq05bQCPn",
-	"lzCij12SGEhurEq8dzTI1hSYsa/MUnBFOOT4mIyx1TJkvwRRBiKH7cf32Ic12uBC+z4J9yBKJ+EU8yfn",
-	"pklL51SWGKgom5Volvo3KU4FF1xkPnTgqWwmFi9kw2UiYdyyztHHx3York+b27JZM1s+l/Yc/c+wtTOy",
-	"S0knimoOjXfsthTca/vK79+yjerEF5SlKp+9eeL4a16KGU3tu9E42BPoE56sXQ0Iz7GXJ8f/GI3XvoWa",
-	"6mAw+MRVTWGtvqTa9MPVePaoyPpSruyW3CqwTc0Dy107RETnw1yMzVJrSmBBdG2suE6vt/zn2wy4L7jL",
-	"j8L+fWc9NOLHz8C+nyondd2mU4VFuhV1ttd4A6ofmjDFk+N/gIgKh5nYDuyxr6Ap/lI93hPHcBdUuHzO",
-	"B/GUhvQ0PaVqMWpOvBXboQO7J45OzTslHt4XL6vHjJ6koCz/OXQCDc7V3DQripAcx+IzCNJGwURKYxCl",
-	"DXW2odZL9S+FdZsXslHcBlntiYUE/RlHh6SMMqBDwyc9SWWfcMKV9WmuRA9e7wkZsrRJZN8CkQFhGRDy",
-	"SQvVND5Bih4j8bFZ6oBLAwV9AedVl3vitQEr11nHykVvFmxghoUhhDp0mHARP1HAHVbpMyoSYh16Bgow",
-	"b+OaYY9Gh2HAMuDSrZ9TOiy3fI1REWEDhIIXskwcBrImyNMYj5+74fBXuqNydxyufHLL+c+Mh8u1Ewfe",
-	"eM+4L1iOZ9xQ+t0xNZp+9cZ30FO6GLZLyPrMNJU7n3v5MyYXaayvYrQKGghSI4cbT029nGtReAlmAs0V",
-	"Yw6Sbv9WsBkJs3ZLOIck7uxBLRkJpWSsXNlOhVYujcBNcAIUW3BXojbmQmBJSG6qZ4/C/LKODOx9NB7N",
-	"ywfw+7mk/x7QP4eH9/mPBw/pj3vf8DcPDg5H49HptFkt3MAdJKJ+zT3Sp5dPH4S/j/96lP59kH6gkcSP",
-	"Dx6mH2lU4SONjT4+5hF+yNF/TKu2snaoViyWQRUEdhhAKfw2jIPbK9IJc1oL1j2wKsrTWqW+Jmq+b4Pg",
-	"t8nC2IpBhTOb1KhZ9R5+Ws7oD+5k4MIfy9q99m3Ah+PlLH546tvatERmg2U1yvUhXo+PdhlpVmYtqnvi",
-	"SEeuLJ1/0XpmRJaxfiymOKqcUzdaB3vAexHz2R9suiOIr5tZBzsZD2/Bt1AvYm7ZrCbNUt+S5fKagvk2",
-	"pf/w1qS+TYoBLC6jIv029Pjx6P7BvY8RnJ+uoDPG56PCAA5vYy+fV7XCm9duHA1cj3jT27aYBtzVy2nd",
-	"1IAX8x0Vr20C91y+v3OKp+nh1wf733zz8H767R2qZGhHj0Ykm452MXfQJOzdXxmltDcGrs3aKoTtmKqa",
-	"It6S2m9BbDyP5XaSyowaRVqKq8A3xmsZTdoIRWDI6yVLsc+1E7mlGsKLp6EQAj7fgx5QlbtjB3wkTXOz",
-	"ovmlgKTS7oEaU/l9+2ixaSftSqNLbeM4RKPmCgCJMT7Ha0VIi81Si4OHYs4iVIDtyKGh/k6WXyZZ+qpz",
-	"i8acNcqSGHirNLrGhYOvHSaRjwpI/PGnKy4gA8Jq28sFq+/j7NFhRZzU186E1wFQBaIAuarNkHCDVJmm",
-	"+AAUM2t5tmvl/Za3/zjM+gtwOMXBXid4Btbs90J069UaHIWLK8kabCv2ZM3LPciOPRDchYBYtlqqvWN6",
-	"3PJSJ76fRklrtB1zujj6bdFy2ZjFIslxGEPaeALa0gV7rJz1YI80NJCv2HD5x4K+2gOTZPEnH35jWzV0",
-	"8ZGg2ONXHIdP5suGshScCTBnbDDDuld5M/uzd/kCOhk1lLRMywOo7PYkgIgneRM1bHjRQvcftYAOd47b",
-	"UVkMVOjrl4G1hrEhXP8+EK20Z7b2YO/eGpvrnZ4bjXNqdymdugMvj7LT/pKidZlue8QUPkxfTEQunyT1",
-	"bnNNm/4UQKjvJivdH6TznFRJIcX5amHcuXLVVNYBEQPhp4BBhXw5RLrzhfvhxDVmeXZOssW4JZuMqYif",
-	"aNRlU4FReywas6Q/7LlEBNcUOXmMCfneMejLFLSgRP0oQugY9Sukc2q+ICUVeBo4YY4XalrNVkKGt5px",
-	"OnLTiFPjzrNOeDby3oZ88Xdo8RNgT+CstIxdr58O69TCfimebtiiAC0qA8FeIsDDqfL0o8rk2OTSCfuL",
-	"8vM5ygCLUlHFQb7uWPemW4oD7ivEQMXWkJ4pGwg8bvQdXtNeUTVaWBir9NJ7FWBL81f4X2iUu0rat57s",
-	"yuPqIUJa2zE5JX0Fky8tzTXH3iA2gCZTk6BxAxne55V1plltpUSgE6uwxurCpzcBwVG9Pc7pnsvmgsgS",
-	"fye7x1iUDeWKyVo1XMfRVwhwJlSRHofMPmoXaZa0U8QoauAN5M+1nIN07ExAS0e61qIEH+LpKnjpv4KH",
-	"zfQia3r5K898i4CKQYNeWKbZ8qh8jcmKlGr/28CaqLPqbNkou3NZ1Ptbq6KuCXsIe+mngMu4NoECVrEI",
-	"WPRBJETkq974rsbMryQOduBDdLl5cNpc9g3BmRsYAIntrTFg7AYtxlj4xKECJtxKq+sMFA7JuVn25tPB",
-	"Ind1hmoOPs7Dg/tf3//m3sP7X2OpFPoyZi9X2qkz1eQG/5KaSK4J9p3DMaUT2zechalIKMz46u5B9d04",
-	"vP39/e0DG1TM9DbvBX+k+6QTXo3fzSfRgMlcS5wHbuivFL+YWzUEXy17YJV+o4n1leLl309OQq3tduRe",
-	"UlZ5oTQZeoztS8n+LozgFokrdtJDXnEmn0lx/vb6XqUuP1ye6bZmlh6fuM1lxw76lhx+TIpAU17WAqbT",
-	"k0T7yTYjGapslDhXdapX0CyvEir5aiZsNV/WTmplltZ7RUkMM5oS9scBQwC+8WDvnH2FafGkELBqy1np",
-	"AWTAijPlEHYyoEBiTGUBk4KceB/NeG7qkhJn8aeiFYgJAPWgmcAveImW7yprmtUjcJwtGrZGaeOnQH0T",
-	"DLWTF6jAO0yZYW+FV2bM6c9oWZWsziz1GF5QYd3HFHUGH/nZcYosxIm7L2Z3XkJGPY+6UVh8MTQCllOt",
-	"LmGwcyU1F+LH+ChUwtx5RclVBQsO3A6ijVPuYGXBFQLp+LWcqkuY0dTViNG+KkDMsBFioaBvU2Pvz0us",
-	"WoAEviKUAysgP2lKk7Qm9k0BqjMJqXKw2diwL6Y6VeJUuUvFJShw77+iVqBEUCj8jgGkPtB2f1+EB3A4",
-	"5PKiHfeLxYgJbOW+v3+f1sCHgsU1zpRrkRcKjsHo1up3YevDkxdvjH31ls2QdQ2rbGpGtyBd5aPH9dzY",
-	"RLeU9vUHH3gfkK81c4VR3sonHk+lZmRNOL+6GyUDJCIktrMT7wxXGYMCbwpaOTHitFHyImwIeZLQ0Svn",
-	"EU0EjjVmAi6ZR7x4SrZOQjvD7oocOi4eFCb03ewq0GZEuF9f3wIgb1iL8Wpvtth++THwk3DtLhFtGKdc",
-	"/htQNnB38Ue8+ybwd/GncOEht6Qbzd+SVix19Ol2oGKJn16B2HsgAsIwMZCThCSb3BdIu6Bpi+MlmeDh",
-	"lguwNuGcIvHjCQ4HxFZwo1QUP4wHN4a9YkxM6YWyNCferQFfZ8ULWsc9cYQ3rQSk13EmfTV30rS6vO45",
-	"u6UQASIprS5l/bGt+AMuJOuquv73u5ZQNFs7hyDybTqF270ArUvorNKbbp9nOqz5WaXTEi9IhF9Z4cwF",
-	"AkSBdRs+jRn/lcRjy7iODYuwWl2ipfRCgQE2BXHeE8dOuiVBJydHnTs3S+fB0LgOla80+SOc0cfSVlMB",
-	"G620452hqMxwCLfFZX5nzl4t3Wj4dXJWUZtKl1e/TNrKmTkTZulaGwsb1I8WyRsYy7F3tlqvBqH+Ikkk",
-	"AVLtLU6rHNJGC2eyNmwa7q1yi7NK9x8cjAZ7ESCIfYEDolGGWpoum0ZpAgInfA64EuqZT7Crq5misIMb",
-	"2FFv1vKd1rxAmf1d28ptyd961a+F+82VPHf0a2hMdCqOeLC4/o/EYyUbwIgxpHyV0p6fGtmUwVLDPg9a",
-	"Q84NiBGmfHOPU/SdMwtkvA7dw16W7Nl7cVvu6SeRej/+3baBWnGtKhsxVz9jQ/DhALvuiTEvkSbhAKjp",
-	"sqncavTop7ddBlfpzfzNH5HdT4Q2WuWc29jO3bly52YDZPSJqmsrJDN2BMC7jNlWBiwVwlb6rFbCVmf6",
-	"jtF0MDBgluVnLhDg5NT12oah+Zc8ltumPd9PDwleYo4jhpxE+ts5CLlvr72lsd3LQOaX2dlkL01VTvsj",
-	"gI6pXilB2yS8jqT4We3DBV//7ckz2sNTyB1ESZPMQvBMwQUc3lVn0pFruFg2ddHZdU4iLasGbX4VZvAW",
-	"gYvuwVD3/O+T2ACRGVrFTpWYVRqjgHBglcYk7nmll06xmKRXPXVXcbKvqnJ663cvdIK95cjpR8Sv9deM",
-	"i2u6dzVP0k4cZzx6sP/RMrzS877UDVU7rjG1Yl7Z6E7a23g6cCEDt0FyfLVQ+sVT8SSkT25gklG6v1km",
-	"CdR6l4hxQ/3s9yFcIlmPr2z2tGEBWJolihB7wl9+X1kOjUGcgWZeaVbCTa0CWu7luYGFrrTQRswlhiHj",
-	"Wx6z7t76kXiO42+fiZuXK6B96ul3seJj+Zd/61yB6OnqbOHmZadQvaNPbIq5N1O5cEuO0lkv2IT2PMrs",
-	"bqwLPjXSI+7th1CfmOFfS+sokAuUf448O8UUzOiD4k6jX+jBfuyTQk6gXbzLKTmBmsbkhIP9/f/Ez+xV",
-	"lI3y0bboM5xX1kJyuTjixg8eBnxzD4ENE1UldG/0NHM//wgPvIw1UDqmP/Vezhe4AxDM6u7+R19sE3a7",
-	"2U4eA/7v73/7cLzFcH6TYfClmt56MM2PtNJDK4p4yijZHMxauDVNFsrot4VWh2vVqtZMXiMKXw+0dAtF",
-	"SeBHcKzbhIcgexhWqsdjPaAH27t9KfZyTzxHWSJmwFZWlOZSg4Bck/OZYgsqF5w8eO7hHafwdMt3sqqB",
-	"MXcKXcraGmHPIW/gkiTZcxVQ/MKAsGsPpwFU3KfkfY8zvsXDQB30HAFix+1wk9QsS+CbsZaXudSfOhpF",
-	"84LtHBGEL979Ff75cBcDezeZsyl7m2gNH26VDuT9JSjDkDtKiKPi2BNDjO7xmExz8w7YjJMrNqJVDZod",
-	"ezDfjp1ZPG2oZins487+IDOb9MUu3t+QNd6Z2N5vtqi+WdDmEqS3piUeRFlpqbx+JDgOJjcLy2sKHQVy",
-	"0SUSBGVBBhbiTBQ0vMMjLQnQMBes5nNVVtKpGmokoeseny6YO6VJ3ntiragAV/nFgr1JZ8KqBobEg/xP",
-	"YZUSxcw0UzXBpcJOMuEBSKcfiUhxIBzLIBv3sR30H7EuNU70qpSZ53p3cTP7dfbvAJisSPZ6LE6Xju49",
-	"/NamyQvNOyBpqlj6vWGyQZE3ya7XsTZpC1HfexLgdZbvfaQBi+w6hMNlinw9h4n8Tne3THchIGITn7gB",
-	"4qyVfLeBLI8CdGpEsTzlLfHgkiHALxX6iN3RzXu6Ekj9RI9gKg30SKk7LALT+87HE8gyApJjJCpy7LKy",
-	"F7ngDejqY97WLSBL6WXg3yhl0vJ60gymAlYA+sgQVZU7SCMbXOAx2qFNmD4O3RfmZ1ycflp9EmFD/Msx",
-	"jtYsFAUcaPwTHQGhGKL3/nozENJVjshwBD6w/+qUNh7yqJ/DDoQZp00T/u2So/Xm+bgX1+aEXYKzziw2",
-	"GdkJN9XfuMn1uvBW9LAfRHKoqVBRtnD/9qM9gZz8ZZCaT7X5DesrN0ppPoN1q8lFYaF0fjyyK7AUjkMe",
-	"IVyhpqkQDAEfueRrGI01ZFnFrxg1BVTlaaMcmVPn0l7ki9SjNVcd+7He4LV6k2BhNMoyDLM3lc8nDTOS",
-	"oGnKWDC3xfdFozjp4UsBFwtWGj9LMibuor6kJhvzTjVNxSbBPksNSQQBXR8zrjGRlPq+UCsML4LwwdbP",
-	"PDZK3W5bd9q7ANCYFLSk9LuqMXquNAOqA16T9cFL4RhA+os3Bv0FkpJUhXJzcaFWBDBOnVJ5HOnZ78++",
-	"FBCfD2bpcSTj9TlaNjJiOELm8PygrXKveBmHJIyHqkNq1Yvlo1aj4VH340290Dr0dUS/XqcvlhaNr0zL",
-	"a4YbfakapNMInkRabCZBnl7rGyZT9w51aZ/4Yo00wyTk3JJeFYJFIk2cNuYCPeEUu9hfuGSqNuMp3yYX",
-	"9JSGZNfHAbMEjPrZ7wnOKzyzJcIM8TJRBEXCPl8FrngFZNAUFaMxlxGJ5UKtGFeoVOOYzkCclA4MwssQ",
-	"d/O+1pQh0UCHXepwUcR5fASKHHAfRzdIuhaf2t8RbtLItDzOsHR+7YdTR1J8Fjx/mZA4xabpJZxhC2sR",
-	"QESIB+GvZhZAT5LKdnviGQqKRDUo+ZkmxZKvmKeSO6TSPsaesmuoM3C+C4J5Jh9U7kLefHWO0wojPlFJ",
-	"FD/KRhNas5Klaizg/rMXT/KYQ5FMpPM98TflizucqhBoUYSA50LIsgwpubAwqIJ0EtjTMAQKakA0el/3",
-	"j8rn4MuqcdUM/YUZPYyujfaxuYVoJd8+dfexQ5Y63Zfbzi2ymUhIv98gUb6IS3QFRpFYw/igD0Jagjtl",
-	"oRov2UQumrsBXuNDkM1zu5dAq5++sCzmZp8JAoYfTgotchUVitvxlqTayFKVG3CXW+bzhE8neT7kwXYc",
-	"AGWpNJWl1Mu8BR53jlU0ZpVoe6qCN3Pswy/YGR5+/9lU2oYiPvzyTFa1TYOdWT1rGtNwydNW2VDvfEp8",
-	"qnTLxDZDF7RgXwVBPL1cKNbOzJJ+tcE/BCysTXUacRRFeem6wX7hmmH0CHwfAtZyGNJEvt/R1u2gw3W0",
-	"qzbQOv6zM9T6zV83rcl95Lsm7fsIabT/uvE1w0iioWjlWK3vt3brfIxA2OQwqxJPsxO1kpYS7pgJd7Ie",
-	"ZSlMI5YajkvUn43OMsmdb7hgb0/Mon1isgsVolKjAuGUeL+UsYloglYoEh+Rhiayrgs2rGITnC7i+Y/Z",
-	"WSL+fk3mpfJNvUIyDIjAYBKmnXB66GWqMNjEcvBXXiblC7bXQjuER8X4VjX/5f3ktKnKMzWZ/+Lcl8DA",
-	"/Nx3EZp7HBq/S7bbJVsz79qYg7FwkIjUf/adshs8u1GPw9xVTFXJig3BgNLW31MJCM0pZ2AfrrgsJhZq",
-	"abUG5r2KAXOlmMtS3VkuOOiCa22qU3EOBQVhwFyyHSWKMAKJLkFRwMyKFpfw2rmXj6hbrNwmGM2GBMau",
-	"AMZl5TlWh6Y8RnyppeVQIaowiguA5qA9jiKjZLniVFo1UbBXBT26Id/+RHlV4UY4C9D7ZHFmf6l/q4zl",
-	"piUk2IA3eGf02nTx16729G/OrGDZhExZg2fs4BuyLrH378a3Mtk3jPPez7lOzlULod5j27Gd6yiiiAPf",
-	"+Ls5FgfCNOIwkXkTbN0U/iYCyiLUzlyu6ER/A5WJUcg4gL9gHaxwl9VUiQKu9b25fD9ZyOmFchMs8UG4",
-	"C6QszU2TMRq8pllyZsft4a35Dj72afMQ/1tSVrjcKT/8m8xL4aWI6PZ9SSidolRQD1rpsjcHFvG8YgxY",
-	"LDb4zb1vvnm4/01frcE2qWbRcvyGeMsLfbx76hWI/Ln0e27FciGcEQfj/f0kMa3SFCAwRkAObnPCPxdo",
-	"RyBTuF75lygLlsA3TCPM0tmKyoiDNoFAPLB+Y6E9sEmgpATkCp1CvsVzaQNko1cerOEirAXaXQoYKrzU",
-	"e2of40Lc9pm1n+jQ0v1ot1yQ+agPv9u/6ZPsMU/nMcPxyzrQTLd2yFmWYmrmc6lLj8gaM9catahXnFPl",
-	"y3wtwosgqOMTEzylRRvTAWouo2vpgX8Tc9uleOPvY1xK7POJaRpVk33gqXRyfSS1dM6rKpQJR6IA93Gv",
-	"1YemIBY894sljH2pq1+WiB6J9bUIv2cFCsM4Sv/cBMPeeUVnIS3GvQJPo9nCUQShiDEvePUC2h/l+hbg",
-	"wjBLV+Aowup5mcHMZnWlebyV42S/WWJmxtOXLdt/rHT5JtRQuyUW5Tv4yBwKiumv+hkTbPrnznhu2x75",
-	"vWkVLKGsdLbv4UEUfyy0mfAzp6qxxZ8CapUnVoIMpcQqzIZh+jyXAZ+6xILoCFBw/yPNi/gNjEE2DQ2B",
-	"DgFNCX8GtM+TeFqDCN8sdTrDvbVKhui04V8pvlNWsRwftv058vldcpTJcZp03U1abpTDHJRNQYpP8Xt/",
-	"AdDznXQTJDkhOed6DfIwUh7aBbVx8L9qVuVjZqG7N35gW6wmR0ziaGNKE7/3PhrEwNtbZX+0DLQovbpV",
-	"LENCm5gWsUS0eTwWp0rsfxG1mGi268R2leO4Kfk1GxFAUUBoJz2XRPVYmnNtNABNj45PNFwGryibGSuX",
-	"xY7sp+t8oZ1FNR1Kq1z/8rp4GB8D5QI9UGXLUtFrMPjN2OOykJldqkoQLK5z+VwR16J1J2xHxUmDZwBK",
-	"MI1DxCmAbQ5+ECqC3twPpjUPmgu3hThdWh+XYI2onIeeseemAbM8xGyenVN996QWH6wD9ILdRZx4ub6w",
-	"XPGSIXZJqFZlUqJjqmKsX+iBT3NauGEh8+ielQ2nux8JJ397+XvTLuEaRYBwbU1j7/7vu+i8h2h7WKQf",
-	"3nw3FlCVU4nifxf45P86fMxuif/wX9wrtl5+mdpTo/8YjT8lug4XmV2vE0bJoayekQThmqVGYBJyYVU2",
-	"uQFPVxCAKPaD3gTd4X3im+hbHZK38Jn8EgGHfZgW6Hr4zf17D+4/eJBU6drPVOn6GBLCNsSgxWfMStfD",
-	"yNblzKSAt9/HT8YgwQcxCOkHnwz5UQz0Qx5LY1WoPu2rJmbiIp4gUBcLzrBIqhSQWpQG8GQ5EY7xNulu",
-	"WSvoqD9TAksJfz7loBpeEU8ytEJXKf7kp8eQjeT69TpPjJPD3YmJqh0MlA40E5diYPRuWCtufclFWpJo",
-	"mKWmC46wn3w6A84vE+TSKOkUTPaWbEPQNNRs/tg1fnBKG4gvZXY31uGWsLAEpYa9GMHQgvf4XGmXaApm",
-	"vqhqtfdl2MKJkDC5p1Y7naPAM7cEqKxFd8DaoYc2G1ZxyzR98imsndzvkICF3+l7M9N/s9RCJsNCLcNi",
-	"NI2o9KJVgCKh4aGVRTJxDEzjTSXrfiJ/g9xbi6W2Egya8JLHEgrCDroPqDJfuz4n/GBRmeIkoc41MjVz",
-	"f+cUKFAXNFdLNtE543hCZ8/fvHopprVcWoXWM/JS+MpEYNzoVvsRzhASKBpJCbQlooZ+I3DmFg2vHiiU",
-	"6pYUCE5ZjINMRHdYpa1TsvSzp+wiP+xGTU1TphKg4QiLhWoqU6aGx850aJnCVAS2yJYcJZvpOVZbOm+t",
-	"jDZClmWKNxYvZsxnhdt5qWtluSq3a5SciynIYrY7gAy/ala3za6Q7D4Fv4KONzMsXuiAoRDIgOIIcQNK",
-	"o3+/sm/4yj5pVnxfwxmrscZoI2czspcbvX7INvPEjtK0E1vcXgPwDSH/pfRxLmMiD9bgL0kPQmgrit06",
-	"oicxal1mVKikuqG3jf/x/v63f+p1PNAxHRyqSaLmDQZjDgmzpsMjrZ/SbxbLDad3FZmzx7jfZu2+flIC",
-	"lo3xQC1rAzGvvDH/s6KV/Y+tWn0RRvYr0U42wXA4f7pQi904k0956eFMr5cfldQWGFsDL/5/Px3d+W95",
-	"51/7d76dvE3+3nt05+2v++ODw68//GE0/lhB5btZGvZ/tzR8WrHlI2bWkGnCNBi1IafXtFJwNg3YjWdV",
-	"XW+SWSKyp3+aIrjCPoiCcgSLpDZD5axYGFsRLpIHb4ouL9Dv5xCGEzlO5QbIQuu2PwQCf+zn8UVINVy/",
-	"cm1ZMUgYA+u/jLuH1l7IMAM8nzPTnClKEg2+SqysefPCDRiU73uDcrK0WmVlmc+PSm6On4a59TBTv0V7",
-	"X1jwAMus4Yxg7MBVxJ2NBeZMCKWDpr+yaM65KDg3z3rzTdZgI9la40Fy/DvIuS6qxQLYHCYmNuYSaJY5",
-	"W+KNl9PGWIxKbqQ995dcbSx3QMHFPcLZojHlcqpKksJaGrCPRINxn2nYSOTFp6uAoAYt0fA5fsGlqzBt",
-	"FCHcipSExAIMQDbkJsNSfcXT8rlBME5N1VhnS2AMcDUQLkR6XFP4nw2+Iv9sWVlwO5VjPuftbSIYQbo9",
-	"OECiw2HHnJ2et3DBnbXRwoXU8lkwkZsXPP20XiMxDBM/Dz8698qAu/+bJzGSC8Dbv3Y0djUhon6jyMi7",
-	"NKzwDz17nYCArLP/mMdwm5lCFHNBPW3y+/MLn5Pn34bl2U0b8HPfbrrsYc+e9hqCaKtK2silB1inDrx7",
-	"P34DTfSaDfoMl7Q1u3Be6uyji/k8x38n86X1e3NtGT9lJ6WaVbqi230WehnHpKhLwgy0ASSB4pHgUyRH",
-	"FpuWtjdm+fOjrFvia5t52pdl9bwSyWXtnsmZhYI2thPw1CrztMYCKydqCXCRMgbirha+LluXK46Ja2Zs",
-	"pUjrzDap0tuQmCgOI+HNzhpWPzZxf67G1dZB+BRW1t1P4r87nlDG6rnp1Me0s/sH396/t39/m/ij3HKx",
-	"Va4lCFpfF47LeIzZ169Q6XfnaoW2zdIIa8LhnDaqVNpBzEj+2sH+bzMLBTvox2hdLj6R1OrtO7SqPjBF",
-	"hXu8asSiMY7qpVwFWRMsAxNgLP16iy8KYddqIiC6AlXPmJlGnC6rGrOgZqaZ90QjH1f64gS7u83tDJ30",
-	"bClO+FODo+IgYBlhD66gk+Bbg5RNePIaquY4dYJzyVodK8TuiROD5SExSJMLCUGf5IcywipFpcaULEWt",
-	"nFONHaOYyRiAwCgMVvVpWBD1HYqLSpdsv+onqFsnpo1qLgzgs1JydyanTeHtLRw/hEpRJdVSJG6AOHEp",
-	"1loIe/+4ce2wTbcUVAdNf4q4dpzSBqr7TQKthOBySxt6Baa4Jbj8CTGcUKKfWd/Yw9lLK2aygX8Wxtrq",
-	"tA46CngmphioCJXwm8o5XxQUPij2qQGQUQH0XVDIqHQEtiyUL3FGzJGqSnhkQTxfoFVpGlfVE+v+2dD5",
-	"DV/XV4h1/2wT1xgyjz0+saDdLuScCZ8k4t5ug/w7ec4ac8kV9Kgobfuy9Xiai2Vzpgp2+cBjNO6g4gKf",
-	"hh452Bxr2IrNVs5o1fRCgLdpQsNXsmgS0Q9XzJE7fmxrJszu38qWuSuH7rFkDim1A1rgZ0UE+x/7mv9S",
-	"rI27E0XW1pgyMR9JyfUVGmRGCTawVpdBTqWSBUBQAVELHwbfqL9yY/AVQpaPvbMb2vrhzXfsbKem4FDf",
-	"TODmx6Tfz9W2+ClFjC9VlP7EdsQrieEYMTLQOkHPXss+AQ8jXrdvjEPq3iWZdKCyapO4yvB44/PiEjs6",
-	"N3OuIhzCZWnFSuAiWAerRGCNpZbvZFWDkttnleAFGI5ZtRX+w6n5otgTr3wVSB66o1K0U9OUVObR+Ppk",
-	"HthkzOJXg6IaR/3lUC8wwAeO/2cKgUWLutEWQ8veY435AtAubKAbf+A8Jb0dBE+RFMbrt+gQ4XiauU20",
-	"AtQJiKYRq6KWC5t8M4vg+zimhFLhkj/Y3487OszJhw8nB5vjqDFCD4MJ6xUH5KkI7lUharFpMGzqVCkt",
-	"ZGkWTpX/KUxAEu7ihT/Yv9drisK+b0tJx8Y/iTmKprXx6P3GTVJ+Y3sO57b7cIDunlJuJ1nRB5Ju8IlX",
-	"bnNKY6DM3WqP05AmMPgMLBM1bWN94vSKTRgO1P+3zHYqfTbu5EFE+Oi+gs1qMUkC9jKoTMwWBxQLvr+R",
-	"Na4r8f/mgmFU+WmBYOfSPdvxSAzMWniwf4+JPso7X9lETGuXo8sbDW6A4m9fphnEVL8UA8AWJjlcgsmm",
-	"Xq7lFkTjQNTiV0K9nypVBusAAT+AYIB/RbDteeXcukUgkSBuSPfvIcMN2j9vfVr4Z1FL7W7UInDn7a8H",
-	"44f3MyYA2Jszc4e/pPF/j8fh1mwDO0o2+79LNp/KQhAugsRUQB5+f/NfW0i6q94vTOO2mhBAd0HsF3Cs",
-	"tTEC1+Aex8LUpbKOAGbGXKsETltIw4OrX6tLeChoQDQSKJ0tdaghxl9Ssg5B5rRUBNIlzpbgIBS1tE4Q",
-	"qn/1zpeQjQA1iWcGuEtlhTxFBRbkJ+na8ARTaZMah+FWJA4nGjU3LatHrHbEIyYcd+nRf+ZhRryl8Htt",
-	"rIttOKxSIOcSeByhu8LzVH5cFP/vDu3wne+MdUWASsY5m9nMJpbYeWVtgCpae/8vcmHj+7hH4nCf28Ck",
-	"K0KwTiYDYNY1WnYDyrVVwGNZ+0dQ90zMwDN8/YbE4WGPk9K7wwsIlbTD8+i+2+F5WteMQF8A96wLplU4",
-	"GgWt1EtfsGehGiTnPVFM7bsipWpTL+faioJaL8ZU7gL/5VIgBQWzTaoSPvDZZORapacGlIPCo5VXVhRO",
-	"vXfkocSCew/vF1xJ8LTSsln5470nTtR75331dtEoWdpzpRyDCyEaFZofTDNf1tJXHakZu1sujHWNWZz3",
-	"GsjgRenyuscIF200Him9nAPb85+n9h2wvvXbFR6880420HjCKJ9jJ//3+NX3343Gre+eHP9j9HZXE5uZ",
-	"OuXu0Ja3b0SezaMRLWPGCZC9DmdV/XtlPNKKzCWV8G0htlECxkYheBAurawv5cpet9RD7mbdGc0bEUzY",
-	"DEhaPF14h4KR1WDSBKgGB8kwtDd8G/nyZphviR21ob7hjfnCrbZhfj8x2lV6yUX/CgKaLsLNiiEMZGaM",
-	"TJCDHQoNvIVuXK4AaLjdsItjKvRTMNusPK+CV5mJEt62R3KAwj7KiQJKbBR0w9dQ21Q6URCig39tT7wM",
-	"Egu6ILBSEJSqd6p5JymRE3pniAeEIgyG/VCmnsyhjL538DDUW4Vdoa0PJlIaVETle75scGWMVjaWPSHB",
-	"6IHf3iClaOCZqJcXaM7FsqobXSD9+Of/5pfsj2jmdkZMmXqpNt7xyZtnRy8nL54+evX8+fGzkyL6goCW",
-	"I415PRHFrIhszyLsojFTBWSzJ144TtZZNGqqSqWninCj4xUNu6uV4tL/VNStkHZa5GRDNJB7gzrWACUt",
-	"wGfYVJiw7+Hx8ZUO1VOHp+qsIhdg03vh+tn2eaQO9g/vZ7HoOwINzKVVNIz1AL9urA/gsYZXC284UNb1",
-	"jQ2XqUcWkHaaSAL0CdrdSRB4hWN8DkMLgsD36jJ89/bDTlj6w+H5f3Oo+2tz+qu5RNRSwjFlphfz0lJ/",
-	"qTZaYb1D5oV4oPKHpWda0EF+PvvJXAbM4bMo19Ji6l9ghYGPKyL+HUjhduTDK9YtyNX+6siHGBK6AbcY",
-	"TQxseUnFOwrXYIuD1Ky4t3xA/rIjMBm05frrhySbJSU3+XczttTmTN2YUf+2jJg4yk9jxcSut5VetuJS",
-	"NYqNReVvs67Sm44ljA35W07eYMgP+MWqGoOpsR2i+9Hb3ImyKI/3Z9hV7ypv3mOYISxGqn5ZyjooA3a9",
-	"9unULLUbC744xoJvE3xOQqFaKiOFqVq+mQg3hq4ODujgbvlqst4uCpqkbbskvrJeeqJze5kIUhb1p38Z",
-	"MxeVHvt6qWkUCapokhQ81XC3/xl9x30Y3xLJVZYtboJBTrL0iRyqMxqM+byUTUnXO+tHQavZ4C88pv36",
-	"XWfpBieUBt1l4HsSlRZSgJ0qFswNYWtz40yzxyFrR1rIppEroWpCo6ysz54RBRHhTwdvizGRs4foOoCG",
-	"Ku3LxyBJQ+lvIiG7UNNK1uB6a+TUITBVbLXSojRLCGb6ZWlQHP3R67+zStVlMU4L/YrKWVXPGOCdRVl2",
-	"AYI9A+nQl/YVkh+g0VrSzKTjb8HO2SwVGgQOWKPASxm/2YdW21bLQMRomiyeohBXcgp8waCQilYcRYfj",
-	"hWwuFvUSvB2uqabQQOUsBboRglp8hKsc+KG6UP8cDvaYYRnSqqqwuLixpVwlbg3GbustJqbq8po6Gt5O",
-	"zL6iMhF4H1KR/wRTlmAxqdOCl/OqrqvkbOcVykq7nuiRw/1UHj/cx49eJD8YolYc1dYE/iyDJ0IQ+0cu",
-	"hKzYzILrqbJiDoCWVM0euJvhgLaUodEh4RRMY5Xumx81090KmsI3W6Zz+3oDs9XePHv49Xe9AYSXo7Oz",
-	"Rp2Rq1Uv56rB2GBVc8kvOL2fQnkg2SYpMd0v0xyjOdgngqWvAPmzt1NRuWVf8pyxI9LwXfoKyrPDg1zQ",
-	"Vxy1WhTzpfUFQCisM9xpwfMIHiqdK5gOozxuzWhLkAYGYFMyouUa0ZWN4+wNrvZOr9Hmoq1bGSX2317Q",
-	"VgEUuMWw4uYmFnELgyADNu0QwQCENH4Yknrv6BZOPG7Fn/kihl/RlysXCyUbgPglNJHKF4TZVMj5l91n",
-	"s0UQ0mhIuYWalrfKY1tUnGGyr9idg36B9OHfpgJIZ7s9055CkYOj0oD/OaWldnZQZAo/mwJogEQqUwCX",
-	"JdU2zvlQTrirW6Qa6mJTUgXP4XOCuHBhXcJu8jdvr5oVsUtGg1XWImL70oLEfyrRBeK1zhRc14X1+wod",
-	"MLPq/VqSw3h/fz8u8pA8B34YTdGtOFkZ4mJLc6n78hNorW4pP4Ea/xT5CTytjVT8285PcH5jB52KJPSO",
-	"XrR3f6U/NmYoPK3s1CNotMjbI38FKkXudlnV3nJVcqJA5aw/QnYcC/zyI3KVRPeORaneVVPEFGigmelU",
-	"WcrFIxZ6KvtSkvyJSJKNvN0IHW3J4PvSJcJB2c0MRI32Bo8f5hmQXz42tlEjbPfCXR9z2H2SjEgBD7iu",
-	"EDTFQQ1JahMF+6GVlwI0pSPMvN4UCO739xSIvhQIvzE6ruiOJ24LoGvoIqC3JiIDfOwRGP6i3O0Q7P6n",
-	"YNFfSLbDbix3S3LDEev4W7MTvjOXmKkrJNGGKBOmrA3zkmwmQh+J9GciRB4ZMxHkdK68NtZORHCpcLE9",
-	"FUHe+dfbnygZ4c7bXw/H9w625iLQDG43F2FXKWb/dynm0+UiMLs0DSfiJDzzKrKQWdzlu3gQfkEq9uAX",
-	"59XZeTDawiEyWrGtfk888U+jtYQeqaz4l2oM3vV85FmkkfoCC3OsRIF1QyBgGgOwIRa6bMxiAfWkKium",
-	"y6ZROg3eO9gnxcILWhizTXCNR3rF8ZC+Aw67lKesXcS4zjqDxXNiFjyNbWzk5NzPHIYEvYnTFaotXjmK",
-	"+FIh7B84YOVzzwnzK2/3OV21DD+bThWN9zlkcKlBFiBnFqPBhqLbvDL9SvcwhGAybVMdBrT9Ns06ET/V",
-	"LMLhO10JyZTWQsGtVHLkd7HxmMVd9qX08QA6oI7dMsq6ai6D8zLUF+c7NPrHPeQHsgvOV5Ra7O8d/C//",
-	"sK9LBAbRUxWSZnLn8MT7ezrHcMBxidGKSRavD1lMvsJ4vvXAxS/qED1e2hUvVd/Fir8CsKmtQobYb/wA",
-	"+bkGp+H1TaObj0zr2jyv6lLU6p2qOSYOX16zMuJF6BqFGXIW9X4zi0YDv28tfxCp/KQw8c1YryjhwPtZ",
-	"j9bzDchbFMvlY82xakZJB5QTAKMLMWx9KQRr5/RxYy6t6juq67TImVKeHSwkXu24VHvi1bzCIpAz0wQu",
-	"SD/13JJL3Y1TvgkPyWfl+cCl/Q5JaZvfgwjuiwAEIrLxmwwiVKPUjZzSBmNjhoq3iMf1lUXE0Hdg3lYN",
-	"CBwYTGXB1uTFDQjRoIQdME+JuZI6VuJjc7c2YtGY01rNKaQDW2O3n43RJ/NKL50ik2Blw8/ncCKdpdxZ",
-	"dOt6wF0MovDSAAJ/BekSuxgTLIA9h0EYrRDLN0TCaZNmJWK3LKBWjY8wqTQED4EAafe4o57MlxO/vrdJ",
-	"8r6PnvuMdulT+mhoBCm9+iEjxZ4ryOryxoFhBHt3Ia0bRLXUeQIDh6VVx75OJtPrMw9hT+VhrM972t/3",
-	"DaRJNhYvhFKubLTMkchpxXkFLay8JTpUZG7UzxTmUM1E4R9SGssz4p1hZrM8Eb2WLULaeGnQzGMQZTp7",
-	"nLg/WJ1UjS3BUjDrfCjR4cH9r+9/c+/h/a8/YUxRa4WGHIPfltcHDxkciG0nbdPJQlPyoBN1uC9q2ZwB",
-	"XZ81Zrkg6eocQoGbWAyEDQziz/TDnylSj9hlKH4KL7a88mNW9lmmM82aH8ibURbL07qy56oZJ+mZMsJa",
-	"+z5CCXTqEeN/GWqOhvgjXCV2gcAVluS/MftWSozGLin6ul4JOcdMoXMl/kwz/3OSDxl/7CwFrMJcSbts",
-	"QswrZjdwMDKfPZ8dqs98WiyyI+QveKV5803W3P8D7t6u1v7bV7doXD1HEknOM1YqGfbbVrP8sUEXJky8",
-	"rOwF0x7s/lzNTbNKjm+neM8Okl1Sy2/QoU6ev/FSpP9IxnKLtBa72RTDkkz0c4pjeddao90wdpN3r16X",
-	"tE0EV8Lmjxuwi1MpdvrRcfqT+f47ofW/S/fpVquPxp5i5SjO7WhiBVIvisuqBp0KXw1FJHO33edLaLfB",
-	"zbZzsi/LUX5l8uutRBpb3FSN9IWzvmYphomjNtjCMHDnDYKLALUcvX6xobrJTVcjjTPIVyT9VBT/uVYP",
-	"iOvxKTzzVzibv3vo1+oJXJEPYMNqumwqt0L6T/Zx9Oint2CIxkd/sKrxX9TmrKJf345HVKquz+aOAXXa",
-	"J4zgsyWJvaWZLuds11829ejR6K5cVHdhOpeVPrv77gCVKZ5Kt+3XpLAi3jGC0emSzUewJJVKAyAjpGlX",
-	"Qd6Lh9e7scZbkVE9hFqoyCo17cMKO1g05qyRc/oeLT9JLz6jKJ+npzF+EhuR1l6axs+JOnz595OT0Gtt",
-	"zkSlk6afJgGduRxTivCk+uR/PHry3Z+wI9K8k2bouUwDT7xHHHvAl2PZVM6UgehI560GSaOPpc42uTlb",
-	"KS2MGcP6wVro0hEHT/76nBN7HZZSlFr4nCswvDuntOfnngyC4WutteO/f8fLh7liLaqiQUXUSSoN6kxE",
-	"VlxRLbukqzfLfD8v2faZt5EmDfyV7J59xAT3dLJuuI6tZSNteP3tH9WpODcGqm+eNlUZTg4V5KQZlaqu",
-	"YBVo4qxvR1xLrj6wsk7NW3vlDUpZclhaZ+aq8VE8ntRxDng8uUYRp3+iSkWJn9Bduosck5TZxFB2E05Z",
-	"vTyrNK0MkwniN3jcYelA0HDVPF23V+9U01Rlduu+M9MLPrKYjWV9jVdatMAaQK4SHJXqqLtKn6V2gqRD",
-	"bDTbGQzemQulKWEO+TQfT/T2nKKnq93WWaUzbR3FV8cgrEFCeEo8cGl0uASmPvfQHqZDAovy5OKLYlye",
-	"m7C6l+cy5RFH8A6y/Pd3gKMbfaclcux66z8Y+PRL5c4N3ciHA27kE2NeSg2HbvRgyIheaKcaLWt64d4g",
-	"GeF7c4k3flpR/GD//jcPvn7ovzQLpf0vD+99c//D/38A",
+	"7P0JcxtHljYK/5UMTN9w97wQRVKLbU5M3Ett3XrbttQi3Z4Ytz5UEpUgq1nIhCsTotAe/fcvzpJLFbKA",
+	"AhctHs9EWwRQlevJk2d9zq+jqZkvjFba2dHRr6OFbORcOdXgJzmtJ0urGi3nCj6Xyk6bauEqo0dHo9ML",
+	"Jfyve6PxqIIvf1mqZjUaj+iVUXh7PGrUL8uqUeXoyDVLNR7Z6YWaS2h2XunvlD53F6Ojg/HIrRbwpnVN",
+	"pc9HHz6MR3JZVm4ip9RvdxjHWpiFaiR8FC+fCbucXghpRbFclNKpydToWXVejIVpRFGb80oXfaPlLlpj",
+	"k+/D2PYPH24cnmnWR/eDnCthZsLxYsEoXj7z3xy/fiku1WrDeExzzeHMnMoM55WuV6JRi7qaSqdKobRr",
+	"KmXF1YWxShRW/VKIyorzRkmnmj3xo1WicsIZMTV1raZOaHUV3lqopjJlNZV13T8HHEg6h5lp5tKNjkaV",
+	"do8fjsaw/9V8OR8d7Yf5VNqpc9UkE9Km7KFB+EW4C+lEo6aqeqdKXFugN2Vd37iwvWstbaPssnb5sdBv",
+	"fX3ym2mvf2jUbHQ0+rf78Rzep1/t/WPo7g29E7u3lZ6qnp31GyMd0BkuvXAXlRWu6j+j1GB2h+AA3YN3",
+	"R/3L4WRzrnLLod472hbYDXpKTI12stK2byzc2LX2ZaldVW9ZmDM1M43avibU1jXWZFpXSrtJVcI72PJC",
+	"uovYcPx9E0fMtGu0VsAOJpeV7mscf9rU7iZqe+p7+Cu00u4zfwGkvC08uyfgHFypM3FhzOVXVsC7orKi",
+	"uFJnE/gust/26LfeE5lVWTY2x3VhCIVW710h3sl6GUa5aNS7yiytWMjz3r3nRnto8PDx4cHDLBWWaprl",
+	"UcdlabH3WaXqUhT0XFkAV1VyeiHmylp5rpgJL+SqNrIUF9IKKS61udLirNKyWQmiwb5xc//puEs1k8ir",
+	"ZrK2Kgz6zJhaSc2jruVKlZNZVWdvjGNBv0DndJLNopoKo8XVRQU3bRx+VdfiTInF8qyu7IUqx+Kqchdm",
+	"6UTxB+7m/snzp69+eHZyv9gTxb8VojTKCm2cmEs3vaC2LXGNM3VeaWxBFH/ovbJ52D2b9fjRowePxlsF",
+	"DL8GfuSZZXiK5za5usOzvWSUnPSbDe5dNVUoh7XPfqc/PvzDDvszbPRHq+Jpr6t5lWHj38v3cDkLvZyf",
+	"qQZm35grKypNq7DhHFGDWXJ8tD8ezalh4Or7+4kQcJAVAmozvRzAhuAxGI96L+eLGhqRi0W9ujWGk5dC",
+	"/gYTFwYuGrxZ4CnigzxjUVkh6xp/sIMlkvXuzWxSV9YprXqYnv/V811p6asSxd/KWQGNCqlLsTCNG0dp",
+	"ef6Lc0duuhAH33zz4BZZtJn1iG7ptuGC9XRpyl27/CXHxRaNmlXvw3Xlj/M4qDAoMZVlo6wdi+pcG2hP",
+	"TKVVe6L494I4lLJC6pVw6r3bEydONo45VFUeFWNRQGNHBaoa3NYR8nmrZDO98CQiHd0Fe/TCf/5w/P3z",
+	"2IF6L6fOP7dNwfplC3dZXx3rpFN9TIR+HCwy4Cqe4DvUdKPkfMNVQncH/Z7QnlXamsbe/z/3nZovirWj",
+	"Azt2dWFqJaiHPXEsavVO1bRGlRVGK2EXcoqSRqNmSwskf6amcmlVeOoK/pVaLLWyU7lQpSj+TwFPmXn/",
+	"sdx8wzzc//bxdh7OC7Odf/H8WhxsUUvtbu088lDMbGaV65GW+Ua3RNvSiVpJ64i30Yt9i8XN3kTd4wFu",
+	"UnPC+HBjr1SjhJxO1cKp8iOpPjzITSrHpkHeuRrilJbaDSA4erBzZU7nyg+oTW/09I4U58xiqFhxDVHi",
+	"cEdR4gMM3i6MtgptXC9Mc1aVpULLEqinSuOxALmhmqJV6f4/LRmehnHFF7Kql42ivtavaLCW4AXdAEML",
+	"ArCsa3OFWxKsWXujD+PRD8a9MEtdfqzhNcqaZTNNRqbeV9bhWN4QY/14Q0ELjriSVjTqn2qKcgzILtq4",
+	"C7idQUeaXkh9rkoc4Kkx30u9uoMBjkdw599f1LLqvN8l+PWpGCPmIDXMZFWrUqAN0opZY+bEAVhS2BPF",
+	"G+Wa1b1jYF6FsHIFV5bSwhnhmpWQ57IiovhRy6W7ME31L1V+XpN92qhSaVfJ2grZKDGvrIWdMo24aow+",
+	"p7vdq4ywl0DyF0qWqhHFf907ZhZ5L2moIFkWHgQlJ1znngnhkvwErX9syqysqPQ7WVflHl0L9Dq0DhOx",
+	"9ljbKxKFFg2ca1cR15Hhe6WBU/08wvM/gs40qisggKrR2y5zH4/e34NX7r2TKBdaeJd6OeYW6NMzaoc+",
+	"vOTWPoxHZ6u85sCnnq+FUk0rWxl9JKRY1MvzSo/x++On34H4puhTs6wVqoJSOHOpNCoZ8MNM1vWZnF4K",
+	"q5yr9Pne+iUFbLquK6umRpc2oS26EeCBq4tV/kaJt8/PMJ+xX85Om3HxzBlwD2iTtuVZs3qzRHIIt96v",
+	"rLBbvDYqp+awtL96n8DRyC7PYM3O1Gg8mqrG4dmg2y8x+o0Wy/niYBSMZ/GKJC1oVMupuqr0+f93sL8H",
+	"/384Go9gHeGnSitxeCR+BRoYw43wYYTXZzVF8867+/82GkeXiu/rw1tqwY6ODscjqyxsHEwDrkYe9cLx",
+	"d9yeRelrqacXanqpSlTRYL5vx6Mr2ehKn+OnD+MO3U7BbrRcbDs+J7JWT+lRb78ex/Vdk0eCDMCPsMhk",
+	"ljVwS0uCk7V7o/X7PGxVjqZnVWOdKFB6KKAlq+xYWNOgDLaKWuDeKGlno0keB/KdsXb0IQxGNo1cwWct",
+	"m8ZcqXJ9NHGKs2XjLlQjWhuzNmFrgohWNWwW2xPHZxbGW+H3jUIGq41WmYUBPnFu7sG39+xltbhnsCdZ",
+	"31sYeKYhsgRteamWm4e81KWqq3eqUWWUaluKNGsKqNC1JjZmKyErcXNjXTrXMyXKxiwWqryjyTUKzqkq",
+	"J7WauU1z9A92xXYcpnVyJc6UF9BoO/wKzA14nPAAjsXULDUQ13IBl/bB/nh/f/+upkZHfsOUlnWYBvTq",
+	"mkqV/yH2gyUXD/1XyM97zlZkJv3d+GeSnpir9LTZ5kgbGu47IWdK2KVdKF329eF5XH/jYKy2KH80aqo0",
+	"2FtAtG1ZoCONKl2pEteNzb7tOy3peY2lrg0Bvqb2ywolWUH6SImiUdWEI5WKTywsthyMnl+tXaxdthQ5",
+	"+q+D3+rcsoEQIhvv7mRYdT80T6LJANbXZ9sd/YYkLZSZyrKis/A6uZPYs9Fe5D9X7xTahMxMFCDLgm3u",
+	"nWpgDt5MB//Kup7wfAokhuK8McuFLfYE6vD+o5hKLS7kOyWkKPgOLFpK868oMo+ORsnlvfcPPVq7QZMu",
+	"t3vk5nOjaTXoAt318oW3aAr5C5J0J2Rl9BirGoPvwz/DW0+xlTUaGs7KEtcDa/UHoMdvsxjgCPdGHf1/",
+	"iwFgzBuV9d4TxwxLsHZGgG62LQk4VeKeMdHljKHWGbhR+QnuFkVoYtHoG4RT8pUV4AT0svfedhtaz5HC",
+	"3VpXRuYKVnQju+RHLqoF8y48DGQdWJAOlltqb39aW8hweW1aye8q697gg1125O2ezF/8BN5unrldn7rS",
+	"8qzOST8/XSgU05jnAn8GPgzbIVCtVORZoTuED88f0Yuyh646Oa2LP+2N1n2uycnaQeSkrcvJnL3UTH7s",
+	"4GJR7x2567w4YsiFV0vrgh9vXdkcdoKdcbLeRECevQDtoKMjRzCdXfbXCDU+DpvVv80omK8r2yFyzCvb",
+	"qS7HNzpcU1VdD9S4oaOTpBH4/Do0BJ9+wsY+JLpid3FewM3FQqFXReZyJS6VWqCrjrSe1I3h739RKhB/",
+	"LOyh1EK9d6AT1gJ0bqVL4CFGx21HixPsgoT/zlDPpA7zBNoKYlk7u4lm+2vmZe/tW3uvT9F4Afb6lrRH",
+	"1oXI6MF12qeEwELxXO5Ozu6/LliSU7pSVlRuTzyfL9wKhqANPRD9hiV5WfcgrFIb/L7wCtIcNQxRyKUz",
+	"xThpMHcNsUkgN6Z0GUUasdF7n+V59PD1Ac3vQtW5jUXPmQ36BqnjqYTtuiOOKnC6m1Wf5D9Qmh06me4t",
+	"Q67nNJAj0v44RovSdjClxAPfz6beMEm12RQcyz6vvlYx4sZb3ihCpkdz2yzkQGNGU8MxSmdq5nOlnd3L",
+	"upTSlcGhciebp3mCZsXs/dp4gQvcr6jhHDErXFqHHpK5crKUTo6DuvqVTUyQTFZny6p29yrNrQG/wGfD",
+	"vGQQmzz/5y5GY/DuwkywjUlr0zaxf5iZfdGY+dPQUPjqBbWIn59Asy/16G1rTf4eZcJEfwDD7EhqjVSG",
+	"GzE6Gj0HGZAigMS5chbZHQiDbBLiGUQ9KBoC0Td4NDrcP3x8b//Bvf3D0/1vjx7sH+3v//cokUsP1zWU",
+	"HsKxHFBSQMvFGDkyGxLIPC+dUO9IddUJk15aXPshnsu8efqnC3CglHQBksqS5WZh2TL8gFepX8yrbJDE",
+	"G+WWjeYwYk36umFTXCqI2z3xEnmYRkeUNhQXkr1Sh1lrdjnLqKBWOpFQLem75wqi0YHYJtDoxOu9N5Lv",
+	"Krokhm1iovRsEfH8k9zDmMz5fiOjhE/bt5nV8LHKCIDXEbiTFrdaR6jZzaOzXW+D0RaDtVzqICCfQ1md",
+	"o81j9Gh6MNtXj+W3Zw/Kr79+eDiipzJuhINRywnAXDdhdMmBj/6Cn/2tczAO9gt0RKEBYwzWLrs8G4uf",
+	"/4Huh/9nef/f/jF6+wEcbv7Nw3HO8oFOicwodunkH7pjS0knsc1Pkaxu35kPAXk+eQC1PFWSbus8x+se",
+	"zORQKyfP87zy+ak8J5t45az4ZWmcsmMKBNMlMtGXs3vfowR4k2MZbIyDCBtMjylBZrTJwKZ2PCm5tmy4",
+	"+oe1waLCAAsNcz270k6GkL7UPLKJI603WkunrPPsny0wQS9D0iUGr97hX2zt3xMnsJmVw/08kzayWtp6",
+	"uX5ZJVw9tcq2x/QmGu5lowT6l8XZ0olFY87kWb0SpUHbS2kopI2uJgoJEHPFAT3XNfXSNoxT3gz7kTXn",
+	"EgGO0/O2hQ0eo/GkXGfStFblZj3ZehKgeKq6UbJcCbe2idc6r0xI1IGPIOuXOK5xTPPJS6lJDbPVmrkq",
+	"O13f1gEH3anS59E7sam91/TwD/jsYCHmP+Lpodmx7aJqNrmadjih28/TNUk/Urwnxo1E317LLXTPRvKO",
+	"zJ8wDbyEd5L8b3SZrl2Z7bF0d+HlTCwaZZV244Qyk2hbsdS1spYkaXb3rm/bJrt1S4DfkvW1g+SavUuO",
+	"fUyr0XTgx1suFUF6+LzCoJ+H4vvqyXY1Oa8fw9iBb92TdnSUkgj+Ak1NXRh+8vMbQ0E1W31hvQR2mByz",
+	"g/8tBLCRsSTOF9L6hDN74ie4vffH0QMDLCyeQE8UPiBvqzsmx2Py7MJV79QTqTM27LwgSzR7JjUGSU4x",
+	"bbcTS0GxckuNmWQ3V8S5D99vVtpqvZVhwmVl2ZC22fEC85K1NexxKSkPmS1w3k/eo28raXt6py8233xP",
+	"pD6Fxz6MOQZ7nYMkS0wjJfGQ/GF2+EJjguL2ODf81T8d5tdea1afk+XtoTLTnPIitCf1F45woRhlpKkK",
+	"ozBnlSqPhLQCdqScVzr40N1FY5bnF6IwVTktxhBWJbUo5KKaXKoVpd3TexzXrM+FXVmn5pwPr33+qGtM",
+	"LayZXion/lhMHfjPxHErahbzSKU2ejU3S1ukJj1obDQewShG4xF3PxqPpq6Gz/6doRGVsEY/UpP49ytq",
+	"F/8+XlR/VSv/6amr/Z/HsRdYZ1inH20u/LMx9VYSfGNYrZI5HeFFoxSnIb103vykZjM1DY496GSr1T+J",
+	"+td6/eEOEaZwDgbNnDi6LJX52d/cHhPWMaewmlrZiV0uFhjV189P4HCuiJkrPTPNVFEEPhjxwFnjxpSd",
+	"VSB5U8THmRLS2upcqzLHZXrcld0hZVeHSGhtZbZxzsRfnVFviPVs41WXanVdXlWVbZpZNGYOy7u0uaf7",
+	"vf87kD+uZmZKdU3b5yU1gNEQBXxVhJSxqlTW8QPzwVpUOHjXC2bpiz07DbnTM/aLOZN4dGBXKksiZvsK",
+	"r8L5xvhKfOLunV/o7uKz3r5jPA3yPvaTd1blCRSMwuqaEHo3BwAFOr0EBWm3EwDvQIfeRttzItZEZVIT",
+	"zqt3So/hw3xpnVC/LGWNA3j5LCZQu4u9j3143qgF2I8pJxmfGaMNi05PaZgpnhkwYjXKzwPGa7R3eVez",
+	"GTp3fWQiLCpHxux81Oby/Ut6npIp+cPBOr/vO11hSm7HY6aFQo99XVknGgXRvKy7rJ2z3dI+01k9OMxY",
+	"Hta1wq7uh6foRE0bytRsnxQbvg+Uu5DWXpmm3HqP87v9R/fmlzY281u6sZdl5Z4TjMyNF8e3tRoe0fWU",
+	"orlC7PYdhnMN927FeWwIulq/BlO8ri4uVxQuWvhdORZ5I8gtQWFHqXYxZrbddmmDEgS7XrZHlxWXeUyT",
+	"ISpmVMPgNUoBzNwlr316oJ8A6WbIsBPgHQ73kaKBY2MV+ArerzxRoCNrLqcXlVbCXiCAR4yX8jTV1sFu",
+	"YvDuQR9LUucg8BVU2TFnjiBDsmIu7aUqWyOTolS1cmw/CiMYHY0gpW/vjbz6niINdhnfosqPDqgj7Dqu",
+	"dHkkineHGD/+AP7rHa8E8gDc6UYevE8bbIFp6D2WMdidmKjuDX6b9ytE3l1JGyLvbmfLMLNmcwbPgixT",
+	"TGEhxKyyCP+1EnY5n0vImbUdArOVPq9biHHXjhZUTZPjST9dkJeKuKLnOoZMLJRechMqmpnmSjYlwDj1",
+	"wmH9170X/in4q/BJt97rRZNPEra0QcttNbvh4HIi8o+6+mWpEraMO5QXhG8A/LfWWAffMmtF/3WLQXN0",
+	"ynI7njxEKhCx3b1R96IcvlLsUNpsFCVarqywRsxk49MIUBQyGo3UHk6nI/7skjZHrQ4ZyVRy9J6QGH+8",
+	"XNy0a0ZXHAyNuJtOZFUGH+i1sUgJXi0zTRm4ik8hD0zj6qKqVXsveOdarNfjnVybl/QhK/7kLyiJdnCj",
+	"25IJxRiDT3ASzZ43D/3q8T3waROyaeAEogGYAifM9NIHaHuCHIhesmaH4Cc5INfDoiayVhKNywTUK6++",
+	"6YHvLIgNFxyEmuAYsHgEREZxB5W2y9msmlLUecG+FX6TWfyZOpd6jGEb3hMOR3WxIL4P+aitABO+aStk",
+	"ZkB+ZSffzxu6zSUsJF4gBBdQ4R88iKH2bViJV9AS/vXCN4efnvk28dOPvuEP49ETOb2cVXXdsenwaI4Q",
+	"isVNL+DvR4eYiuVxhuDjAbot6GeKSz04vLf/7enB10eHPi4VUGBGRwdfP9gfMzpP8ujB6T48x48ykNWo",
+	"WWpNEyVUngQyiX03oYXDx6f73/gW1mxPW+7uM548397Z+8WvxBrcTchYSKO4cQZzVN4a9Kyk0sEQXgK5",
+	"c9K6yYzhKvLaFm5BwNrAWQa8PHLQejwO7y30aczg56HRFNnpht3unW9M+GGCfvHm1fdiWsuuoNo/wz6o",
+	"qgRIxIbs7IBQReE0Z0ppUIWmytrBS7qQHuVmnRCkYHKL5FBZcSWrXpiLQPK58QNji3thXRyrnxr6d0hl",
+	"IwRTc47a4JlyVzC5Ak8JZ68ivRfDFQA6bWu2NOrMZ3NT3s4YxWdgXu/4+reVvrQDlzSgeQ0bV8Co80wv",
+	"nvHSaBUZ4DBu59nWm9CK/+YZteY/Mh98+yHyku1obXxqnGiULG3e4+Z9yNe4AAMkHw1oHEDLqNFxxFzz",
+	"pzG5HnCDc1ehn/FrhPDu8PMtjHc3rrrp+Nbmijw08MieODV434Hmm6hIU6mnCv72J24sFtJSOAZT/9iT",
+	"Ph0Daq/I0ubmAJQd6bQnNuAURcPSkwnBpI+Feg+XffVOZQEOIQrpKysKDrCYSEhah+n4NBZPZinykWgz",
+	"WtmoKD7ECEaLQJVm1r7G4GHyglR6Wi/LDn/sn/hA2REeM/PK/Us1Jm9ZpNXeEiAVZA6kWt0bP3qpFm5S",
+	"G32eh56ECA1cI2CzVtCDhG1maZ0vlVoQVaFXaIVfwkeKtbiRVnODsMvOmm0POvSxKwn7TFPYEh9+tZh4",
+	"w+PbDZvcIvkn8jYyLHyc05eb0IzMluQATXm4dY292p0zm7Ob2FTleSZJ8NOnHPT5JRnqa+vm08xO/NOt",
+	"RIFcjiDyLHxHVBaYZgXOHYwwKo5A22SOOaGHAFgcgvOKIwIm46xB8iIs2e1A+YNKv6sao70APqvlOYDw",
+	"Ed4ZvY/sGz93WiB2i62jd57sJameJhdVzC+kNoaKKzgRyCU8fv1yNE4+c25h/OI1t9sDkBBi+cPm9NPa",
+	"SbJ/fYaxNCjz8YNvHo6HmMpoX9b24FKtbHK3KY/QXNDzewCKvAe7ySyqaF98ZIQjfyf9wkl7QOn/jv9X",
+	"UIYGHFLcLjZpAy4d8XqXtDGO8asquFwYH6WD9MK/jo5GF8uzPf5hb2rmR4CdPQrmWHjCQxv/2wjlImcg",
+	"wpaNNO8edUB09g72PNobRMJKXcKL5ElON+LRwWH/NibtrbOPX4zNZeX1ppQH9P+Qrs1HMSAooH/dR5yp",
+	"uXHwiLkkXPwtIY2cN/2L2USXpwz/055IHtn2WNONjnyZBuqLKjClNCH0gX0Xoo0PcHN+tuZq7zt5HTEH",
+	"m2lPO5qqegwVGWO568s0wXiGJO++tVlCam2WerpTWj3o5pd9Xr5W4x73uO2wHOChR2MXTaqfQn5ER3Eu",
+	"QuKT7uCNxaTY4DWzT58s7erUH+xOsP8qSyhvpEN9RRCGZlshMMuzOtEGIlCnt8LcVnu71OFwZtGuxbF+",
+	"kC9kn2ms9fJXVuCjvmU/qzF5N/YR0W/gDAI7HcYBwwKOeWM27ubNCcu3dAPaegowbnWV4827DSY0BLFS",
+	"2YAhJcvVtjAh6AoFMeD00bUKsuxiUCwQ9TIeMuMXVXDTtSc+q973aC50m3tPAufOcCGI9/1AL0wXG1xA",
+	"M8AGx+Sl5/oc6LjXh9pzLUiMGVcl1yZh/Bryi89ookKeeRmNqjCwz2K3q8I66ZbDqeGEHs9Zw5ZpEt48",
+	"RBLA6m/cNySwzKbhJG2/4T/QljaO6WtwhOMa0WRW5tzDsnUcUlZNl03lIImi8LDsFj7w+lMISgimsnkb",
+	"fTZC1Sd12DDBpBxHkmAhvpNONaJRtZJWWYQpkmUZofeypttrbPN45CpX91E6hs+eKYFmpc3EnnMf0gL7",
+	"LsaRiMLeb6SbkzClNWkzkAabK6sZ1ofxB+dC2j3xCtjUVUWVFGMqFj5LCuQUwY0wo1tNq1IxO/CaJJFc",
+	"atblJmAqxOAGapZhSq99k5E+fdvhmx9DJ3ElfG8fxnwT5wL/Lid5n/EbNVXakc/DGSGn0H6tQEoPVcQC",
+	"qo88DxexqTGOf6mTN4J/JE1y47KVSCEpEvh6fBKGt4i5knbZoAdu4L0+JE7PF1fKxAswyhs5qeqKNI/o",
+	"uT/49hAQwfe+Bg3vwcNsfGHuNjheWyvy2cRFrbTwazFsojeCgGNM5w1uQQo5rDx0mzenzJZ1TWPHQ8Xt",
+	"jJP8eIabHKe4xsaIWjbnClutHJMQqzmEhMNJ/diEk5dKk0xHljIFTAVt0fgFY92SB3+gf6vSGyYbCuLt",
+	"LglXelZX5xduQ+tIYhBmAPxjpVx6rnpgOcFUvo1D/1UtHJjea3Me3Mz9UG8xuSV1Zvrnoy/zGA3v/GgF",
+	"ArdpnNI93vS5fD/B7emvH4M/ixqNUn3HPETyr69EL1ihWW5a8xBvtrtqAzagqcmYll/zL8g/fMb0zizk",
+	"+7+dnopHe/u55exZymjTbnONHqAGfGjSoz+eVP8KrKjTGvAgfKuzTbyFlaVEjIEHjkaBb0xyh++EuJ1A",
+	"D12mm7FAZ5oFp0IDg2mki54ENgXSfW0vmkpfdqO7+reYhmb0pKzs5Q7LHV14Rgt4F2P6dkK1DL03bBDp",
+	"wGI35spdtPYHr8rAqCI1ix/UuQQvzdou7bocjeLbYjNySHjKm92RgzgFN7leuj5q7CkTFsLT+LjErHFQ",
+	"DOGb5PQMjEno4tavD6a/Vnqb4nlQnNWXlvhb67Wf5XY8vzq96bDpCyxrldQZom7BzJFOpe/mwyg12AMs",
+	"cLCZDLce2I5UnvojPcpmgqzZBZYnxpXchlHEgC9HxK5bpJYV6LHX42neNN6XsFKcSV0QDEFMrLfJPoLP",
+	"SOlywquXPAs+AEa+ybBWL95fVlOwcp5JSq4MDa3L9Klc1ofo7iuogHztIDYUkqVw+6n8cGUjjkfxCwdM",
+	"YIxJgVtKhYe2mIFjZhtVXOtqtOr9IoiH62PU+XovsKJcJ7OywjcBMwF1ajt4SD/wcO56wH6ceu8wkwYC",
+	"3ajvUA+AgeU319NMgSZyVnD4LQmp51htRgdj+IxtBc7Ho6RIUkDIf7yOkP/Mu9YQAvVM6l65PwTDeOD8",
+	"BwePHjweAp4fIrN2qQuaHv0QpxtoZNtRxRit9Ux5/nZ9iH0xmD1lhqLyfYY7hpGKpkHBMQkSyV8/28rK",
+	"+J5YTe9AeVPkdAO8dknxOdVc7Yk3mMnSeoZTtOYDYgv6AuTyi5uU9OsiKJZb9/k5+KGewoOw7L5K4foq",
+	"JWbMzdaaKd0FiU0PG+2fxDPlJEVgybp+NUNEy+2UifCVHe7PIZwTNnVlijybE3EYZaWQ99zSYOFe5JbE",
+	"6x+fvHn+XZ5uUBBmwXWAtEuPs04y4PkpTGxWTbNS4MkSF7FTCjl5JQ+uC8r9BCPJepR+D88+cIwUZJUZ",
+	"Hgsh9LuAN5p3sk5ZWUeB8GJLf0p//ygulVpIGPj6QP6q1OIe/pYbRISJJC2hrCwiE/TwiaRqdztT48hN",
+	"F0eE4brv4weyinBqCsgcMYjYxlid7BW4UM1WPNR0KTGlxb+SR1jiRye7hvYuF6rxdVTWW4UaDJM+fPvU",
+	"wAAPJnaFnOLf49j/V/vm6GNFCb231q8785TyOzs1Xmcr66ws2lJfQHCMat3yQfT1wqL/TOwxSsHB6rpd",
+	"II4rQd2+akrVtHtN5fNcDOEdjOLEBWblRyHrOumfPhnN2POsv21o8cZu0nBZfLwU/f7Iw1P4ulMu+fbD",
+	"DhnP/u8ek6wbYrvKqwOgIWaG3CzJJit1MI7jNYm5inNE2pDCs8YQ15lUpaPAXLNQ2oaav0nI2PxGMbkD",
+	"gdcIRowezi5ZWqUrI0ZpDFjsi8mxZAaojSVzFJWB5mqCYNVdKxki/lNgkRBhHbBArhRCXnC+yxEU2Ncf",
+	"wRYJqr6yXr2j2EgvXZ6ZcnWjpbydqNQdhrhz2OquBaewUh3tXcbZk4xsLLAQT0jnEoXf8uIGS9oNTlhm",
+	"4e8zmDFPidOaXM3hPt9VenlWNh8xG6qBB3D0qe8JrPrRvubD7ggl4J1qZO0Pv7JJIpPRaHvkNLB1aAJI",
+	"H91emAujzBhOkEqE266pZZwk3HGCXQFLX3BNGeBDXN9BlEqWolauk8jdknJlOeEn1gf3LHmfuD2vZwdw",
+	"AL7y9ZjqMjrY88LjdndadIYBIxljLyxmtlROXBqKG1nW9UARuSct8tTXc6UCmpRXmJYzigl4jbKmBncJ",
+	"SkzZ/ca3J9INFyRjkG1f3aFOHJd3MjKF+vd3i2Jh5rQpaU6KUjp5Jq2KgY/+0rLONBSPrOZoeIIfRPHq",
+	"B/H01Q8vvnv59FQ8eyV+eHX6l5c//LnAKOcVW1pBZKAsngIoqbihRXaLz/L6Hi4o0b69siXzjr/Cw+he",
+	"dGrDaPhIJ2gkvIlUfNcZIUE8UE2CCYHHAReIEqG0ukK40cGqYW+mQ7/TEJ3vG7wRWe+8T50f7orY7JzE",
+	"OV/PMUnB6bmT7v2WETG5dZiWVtkjklUIJgf/ekgRShTrXjCu8tqlkMIu+dbb6clA09E156oaWKi68p2D",
+	"ADW9MFbpvji6PieyXzLTeDCdYMbhPTLNDn71ga5RYxOmFLoeRwfpMPr0R3SgvcWy8j/k0UFGXn+G2c6b",
+	"8ZDtEOXcSlvYFpWKLCagU7IDyefJet003QyefbJmqdZa04ukrKLeGu6W7qTyCgAvxHbP0qD1/LtqzpCa",
+	"jM1bIdG838ob6eaTHrSq4h5u85xsqCfo0z8MnFcgVgTjUl2/RTYZKG/537iEf+XLY30gsOeiAEEYE4FQ",
+	"hZzheBKRTYAEjxd/kE6tL5aC4kg7sI74x2g8ulJnkwuDyQaQ1e5r+Q0LqoMxP/EtwYef1NlfqDH4dFJp",
+	"/+cbbDSdb2L1aPkc5ZVceSQS/yxMG6z6lT7v1gRNxWCMMEQ/BtgjYctICuGIN/Y/os9Pl2fQS+vubJba",
+	"pjesL5FeES5m1A/maSxXBTgohJ5Z5sYdnSlerVBU0oaUWODgGzykMfufG6UPsEh48P1B5inhOcehDA2L",
+	"9EONAAHhq6dpj/GoU9fJPvoxpFvLg4nN+1GlJIDHfZ0CYFYFIsbgjV7Sri9dXHe4pWj5aOkgdXHZnKui",
+	"5XteW1fYJ6tcIZYalTowICnZ1BUm6kD3diysiT7ZtiLoIV69EhUBU7tyNpMlRiRxIhCl3ZGihmJwRu1C",
+	"YEYiSDiLJB7EXqiIaGOuQL+KBRquQq4ovMS+Vg+2A6dmzUtPS+slGLI0oSqfRkLkcqX+AwaETYbYU57e",
+	"VOq2H3FPFKVyaupiZai5vFSx21aNyveqFEWQw4oYE0ODAy84Dm5NFqM6FOLU2xZt9d5vJccTMbOkTltn",
+	"y1u4YTmwGnJzTvUFCFMCNrkTljAetec0wrDYCd+Z+HOdfILf0suKH2h9NRiUvzL6hAfsP5lF+PCaB+9d",
+	"mzQFfpAmQh+e6/IkzIa9zDinv6um9e1xWb4IM/EP1t2vjsvypD3D8Gjr+9a5v7l52rd0kyyeCHO1PpwA",
+	"J9yDMbw9cCENiFp7eiN6cn/hgTCA3HzAAPMdMpIdS6h4XQzuVcQfSXjScMUMnMIDctY256t1QfYf/fVv",
+	"h99//V8/PXnw388e/uX0OPuOXuR0whce3vJynDDPA/HX6kkYi1zVRpZp8bOvrMD2UCN5Iq16/LC1BCBT",
+	"XxepESNgbJfr92A14sg2Aj99Zf0EQuIAalPwAe4IacX/PXn1QzAt+/kQR3XNUk8lBxk9fgjLMmiiLJkP",
+	"F7BjkFDc1vUcXLoXOU2WJ3iEsiuV9qv+pco8whQpNZNBFH4VZK3hdN0oX8I+X9l2O+XFWumLxpTLKc+y",
+	"MVfZvbfVv9Tm6GJgiLVyKu5/qj7vpOPUZiprrpLOhKJiFpxmiuIchF7HcrZ+AgMWulF7l5L6PWkSfFjo",
+	"SPy8FJt53VOPjdv1PW2BzE3lrsRo1ijEu47aXjnAt0idbR7niapVT5Tl8wolvqIqLRmNZF23ER/aGAwY",
+	"APnzOm9cLwUrCa5wnXA5hjIH7//44XjXoMcPG2d+48s+NvWxMXOGgOGUHb9HKK17K07pZ2pqSlW+7rsP",
+	"jsVZpSWi8OITkeufLGRzCdgrRElTc66BiXqMUjx7dBVg9sXZctb66StLxVc9/KtesWLiO0Kit9Df0yev",
+	"3sRgIPVeTh3i8SoxlwtUwmGvqC9pPWzXa8Ai6XuLBHqYSKglAq9SzKrX/+eQbriQjYWVbyBajnOheLm7",
+	"2CWB30/PEEP1n3gvjX79x8j9Y3R0eLD36MPOwJjJasRIypI27Yao1vPclVZYv61gaV7wzsHfMCm2Odvz",
+	"hZxe5lNi/7khYtcua3ayLM4mc+Waaoo5t3QQJzQt35f/mHbpv7vJzC3ul81fq4GosZin4GfXkIuTnRmc",
+	"rcwn7YS7v34RJAyXGDB+Im866uQLcwF73sxIv6dNYAR8RBPOJksMHxyXcs0TtDVzHgDpzj5bFy5Dszxz",
+	"s2V9a5U1mMA38LyTPkLgH5D5YiUepV3C7phwk8TJUAYCY4xH4wHKkQcotU7OF56kmNwwrYDY1ryylm2S",
+	"wT23UrIRgACMrC8AEaKnS9Ydz2zqAPKAqPzkjmUUc8ENQ0iMJrWVxNYs2m4UOs5vYi1XqnxGQlQHZLP0",
+	"3x4+2s+UwQqv9N+5+MjGbL3OeH2rG8b6fQzVvob2TKDk5PMevnXlUg1pGyydZ1F5Lj+yWp7XblM42Kjl",
+	"Xpi6bBlFd1dw+cdUZW2pq9JR9AWprazPGkF5i1pISrStK+v2xCsskwR/T0ra5gk3bwsGTvMQJHeh+/br",
+	"jh9VzcOf2gDcG2lrGHQPTmFNfUPOUC6De3L7ibMd9sD39c908vJYu3x0Wj9+G38ksh/B5V4ua9X4wRyN",
+	"fBGb/++AIs8PeAZHB3G/uJg0bdFhWFngd++Uvf/1/WltrBp9eDse8Q0wOvr5bVAW1utL76rwtPhRRukJ",
+	"vebOpE0PZeLWL82VRlMR4cJx3JW33MMREXxEWox1eIDQcODQeYIJ3xlpo+zC6HKQ4t3Wn+Ky5EmOQPtK",
+	"BjvLsPnFIn965CIUwsDbkS9LOktvnp+cYu2kdw88ZmIsytmqZEkLfaOKSUtnemKNOR+E7nYsFQyBshCT",
+	"5mMGCScEQwVKCJOD2FgVcJnYg36jUNjphammvWBL3B/LlxQBCH4Oqt1Vc57ZLVf2HMeY+tyg+MeeCvjr",
+	"wKkdzJLvn1ynBDgtfc8yQZFGOp+0lexzTJzelfWVHOHY2ptVK7swG7JiZEDrQscdl1iObrtGtdC1KbIT",
+	"D7pk5NgbkROH3Hequ0CWCeiayk34/llbYNNU55XeBKpLa4soacodRTJYA8cdIzQuVfJ2ECCAQnqoGkcp",
+	"A2OeLUVMlR0qYRjc9VG+U02Deeo9tBl0GxptyLqjQboLlQ6UThEMNvigebD0NvembI845pxq9AaS9GHs",
+	"CCF6gZG7dpyU6JUa2B06Hoh8CyiBTnVfGa+eO0HTphROzRe1dBRlwXAAONT26jEi7h9QK/Fh3Nen994y",
+	"U7kVx4Vs0b500ZbI1D9uZV71JV4RgeS7pd+oN3Ol4/XRWgg1/+X9hAQU1ax1cZ0iUxmwsXCMyVWPJxm2",
+	"3+PvE0YX7qeqZ0dC+qwc5p9LXZEFCRcQbUfONGrCNWcLPDkeliYBKMGnkKUp2YDDHusVF7KUC1e9U4W/",
+	"3riUkGycDx+mjsi2CE9bj4JULFTDCe2teOHwRqzXe92l7APvhk1Fg6agJyK+nMTDi6P1CBzX7hwv8k0F",
+	"DCWsBTK5q6ZyTulu8uj6NbL1bqMvcn3CLx5PYP3ybBSerGn3dK+c6uPiIUepb36V5mOZ4lcTGUmM9FnW",
+	"sPUeGoBsWh14NFIeYQg2p11tzIvCZ/w4o6AR7p+2JDBEJrV50PubFuxLIovR5MMMJxxs5N/d+0IDS8cD",
+	"RzkVxZm0aoLDKW5S6G9XVai9QjeI93im3lVT9aPNxkfU56ap3EXGVPIXrK3UBly/kKAoJ7CR9kIePnpM",
+	"tvCzabNauLz1vQUe1yt0cSYb2esqsshRaSp+G121WqnS47hzBUaPZpLP30FBpMfgwnODR1BRM/aXZeUc",
+	"h8JR5QEbygonsB7uApNcZHmvhdjExUUJ8wNeuZGQWpXKTqixic+f7lu9pE8k7FA31nCOF/6CNxtK9OI4",
+	"FNkNNdBhKvFeWpvA7qJsf+WINCW8P9sLx3y2gn3isMUU2+/2ku04zigeh80HCWoyPPcOsvaJqqs+jJLB",
+	"iBic7eyfHziUrjGJwDxGlUZ35oSlccWP/uxH+nUysFH3vGNIBJl7Ws/gcQEiO6AUsP+ImbpwEc65pvoG",
+	"w9DOUCMqzDEXsI4hTmPwPdBzO3i/1vc0Z3fq3bsB1p84pK3xFB0oFG/f4clvpoSXuOwdKiCOPTp6eHC4",
+	"v09xZqPHp89++r8PIIpis3WQ6iag1rAfUWfxby7DCK37MoyUIrcf9xyghfaD5w1o7u2uXmaipN7iiztw",
+	"Ul6G3CWH7nSQ3XHgRXCdVU08C/B+3vicg1pO8bTLZgUSxvXLHPvYfFqLbDtrlabyDQbXIDnsUVBt5qoM",
+	"nNaC1UynK6+8QfLWzVMJcQ3ZFHpcoe3MV/vo3E7JpgRa3XAo01asD1SUK7HUZPzpyfdaK1M4BaBkZHbt",
+	"05ArXTge+cJ2A8Of47l+GrqJ3/0ldBi/Owldx++44mH8IgA/J+2HgX2Ip3nIzlBKgsePy3lntrBH3gBD",
+	"rYxb9YF4I0MK53rzkb38OthivyFsz2eUec7rKSkl2MBOwkIlwxjCo28hMqzd4K1oBzEPy4OxJBHYGZuJ",
+	"jOwRKrHqc9jEIyEDuKX4IytcYJO/mPiviz8Jk4j7L591nqPvq7L4U5qzkIwlotIMO0RxivbJ6sfYTut7",
+	"8gy/fIb0H3/5gRrpblfZrCbNMmPXekqGYxaHGMsEpGoMGyOUDsIgwHipbqTl7hJ2kqWRi4SorQEmngI9",
+	"WTZUYvxfbWDhQWoz2jtgLd8GYxyu4tqvVRN3jM0H7DoVOr5bNehYtRDIVllfZdKmXBbjTXnqPgvpxkpG",
+	"Zu5+pzHfNg69dZttzEfohn8SUKL/YsuJo0ENge+IxPY6Sb5IZDhSokaL5XxxkCZDHI2mpmnU1N27MI1V",
+	"6zF8Ebt0k+IIWdWxIhpb+Gtjgzs16GrsE+iBRPWurdb1LE4M4YgkWmXsjMzoV7KFkunrnibhRvKMwEsr",
+	"h43l1fyQdLJ5T7dmuGx+/XYU1/WpdVcuKU0Kqz6gms3WXJl26apIdpuJ8iSd8DpVQmk9pQnBNzzIjexO",
+	"jV3Sg6lvoje/1HdEKxuB6/LLH1+5pfXfECQSjXcjMsSNxm1mAZo73a0TCKRRJbW/QS/fwVZGySwYtABE",
+	"SxZTOtGotEhRBHPaHigbRbS6mpv5AK4rLX2+tWc7u7QZAam15gIVEEs3uaW8UOvSezx/BIbK5aGY/zXi",
+	"Utqz2ix+2iRkcmBgZKqORB0W2agqoy7r8cQSzJVe61yuJBT621I5qyAvdATmm6+DMkUskUoLwoZk97mx",
+	"URTLj+UGlaMDUuX1JhIxL8MQkzmpgeFJfsPGAypXP9dlgDBdK7VkFkpHsMBZkONsJpg5Ip1FN9s2jNVQ",
+	"9WqAWwIdQ5QKMpcQzYURZN43kUSHBEZJWk4WYzc5hzyjCTcwwXPct3naTLhUcXfnIhpbC+kaoxy1UqWQ",
+	"LOsbPVUhTkVUVtDpzGzr7mb+dZhbod47EMPrvP1r0hcfkDK8UHBZG8yKVNr5qDR6fU88WSUhTY6cM7LE",
+	"4qeU6ecXJW4TrsbN9I4+TKiFdBfrU4Ir5cc33wn4lfwwP6mzE4C8c4HG217i+7CKN7hUPOptbLF/N7rS",
+	"DJlDvF8kxJ/8i0xJ8eBkz3Qw3GctuxHhkQ27fRXnpsA1CJiiUVTwIqRmaAVpW7DBVNlt7x/6H/p/BPQq",
+	"/kdQ+TbxP+J7JcEuI/7nH/p/7t27F/4HzxbeN8LDKcT/iIf7++J/xHGMJ+TQSmLk+PieoLd5KBO0aYRX",
+	"TxO3m+T6C6ZJXJXc5kLVdcSa4iBB37QfGEwNS5W12z/523ci/BRhGuFyQM+eH19MIab3D/j9aUQAQPNd",
+	"Mserxuhz3wIfqYnnaLGVY2848LkV/GjLexSQ8AiLwodxMZYM7CIzUt/fzDRnGBhGHT3ww5V1jaVaG1Or",
+	"gO2DS4YNhmqIqL1WWAljUU3Dk1PzLohOuNG+P23cBNHmqb+H3B8RclxXqgXQ2fXQafpuZcNJ9gwrPOfX",
+	"SjrkAL69uXIXppzAUJgIqMFHPBh4lkXm2qci0jvWNyFrLGQ6wXFaev3blBQr62E3A32BNS4+ecwXm5+5",
+	"WiAqikezNHGLYClruUhe9XBR/IsNt6SFQzv/yvIDvgUY6wQmk7axHnFKtyffUqkfnsbIWw1TO1tWtROV",
+	"9h1YJ2sVwVd8JxTHEb7mNG/tGrJmJ1EePjYoQaMLtbmoCzTmTeaVRcE4ncjZsr70kKNIWmE5shVQtCh8",
+	"TYyiu52MgLS+S+SbGWNV+xnc74DyIqeXywWMnF/zrRGmamzkxMwVAOsKVVuVJK3Ac+k7k9pYF1/jnPlL",
+	"NNYwoyZrkW016Iy5hH2h/K+KvE1cwC80X80rN2G4nHTx8AdoEzCDZbSTqvdTpcrYwHJx3shSTfyFlbYR",
+	"Aa2kHycdulpOL2mqMyXdslFxtqCjeCCGtC2iPiiepJp3AazBQ2UBfsNXrHeNiZ7slWosBw+XwhcRp5MP",
+	"1Ab34h7yuakqYmgqnrLIlCah0H6TnOYfTAv/jXQyPhOhDJ/ssrj1aZ0mGhFtJj3ByAdEYgRV4BtZICoR",
+	"hWFN6M7G9g4Oxf8kYM4YBfRydu8Ho5X/io/SXIUROWMmmK5MTXgmj2e+srGyY/cuhAfwlcPD9BVgjexg",
+	"jwsIvhriL4cPcSf9hM8NgWTD7xiwh8VXKCIeFNEIYtssfTgflnFORw8qp5cZaIMOv/Xs32Oew7CA9GE6",
+	"cywPi8vGWnqcG4lj0MijKD54edeLR2FevyxNs5zT037h5srJUjqZIFF5ApTO131CvGb8FmdIEGIQ4cuR",
+	"hC32jvpAu5MwpDAfP/9xEsfsxBR0bFWGa0OYpfP4GlbOgFJh8ZV0kVubxYLZnO+PAefwpYslHiJO4sn3",
+	"FQl6a3dLLd/JqgaYvNjjcQjhh4NeTZljpA1T0FkQCdgGg60mTqqOQBmr9k5YkF4T7PCRFtRLEILQKckC",
+	"StJSECgwUqQrPGAQUyoOYKdw248o8r6WC4IioUuYXJ7xvkS8vfRySxqMkHx0qfAfeFPA3ylbhwF3uDR2",
+	"+09f7y3DU9BwxMwhWSufR9A9efhIUGfC6fDogDTSZL/9AiB549hTvh8DWSeJM6DNjOkLZB6DUQZL9ZLm",
+	"8SbQBHzJhZZ/ILJIHjtJKIMebFEHfPUioRD4/INxL5hIkqZfJXQCX3+PtPKDcceBUuDrY9rc555YaCg/",
+	"Wj+sV4Fm4NMbJctXRDbw8QRIJ+KnwVeIS/N9JJ6kjxRpsVTfeRryH74zYXW+A1J6EygJZ0XU9CYSE40n",
+	"7B58fJ0QVSxubUp1asx3TFbJWr+oav/NqTHfS716E2mLngv0RQv9N09iNPtAZrxTCamFtfPkRtM8r3Rn",
+	"zM+I6l5HoqOuTlp0R9+9IdIDFftdvhB3tIKtG7tyZu4qpjKjHdtMqTjqdIcqmWernJ5vyFyY4oKCBL1W",
+	"XWY0HpEsBadLuSvTXMJJReo1zeaCiD2FqhkCaXNVOwwa3Lwi+EiyJEnKCyONI6z18JUagpOOO+sx0ntN",
+	"TH0lCI9F8jl6aaTlpQ+WoMtY6QpGizk87zIJNqGvybQ3Wo0KEHM3aLW5bqJ2E8CHL2RHPDWNrw2ejYFL",
+	"YQcHIDiwfYtRpdM6R/2gVnFn0vCvpIZpdFTiRyw6PuFVhYqffAdi9T2288bPHEyRfBNung4k9aRRdjnv",
+	"AFr7AlV46LKnBod/49AjbOXz9aP11Ab2sCZkhaIgfiqfw9YownurzTnlGxAAwdCDPTjY6vn7RS217IEM",
+	"R/eU3eb8Q0S5RpwrZ9uAKpjgTk+CgM5uCxRZqxlpPfwunCu7UNNqVtFp8sS8UiTjMEB6gwKUXTb5klu+",
+	"PTu47iZp9OfK9eBktOIs1WI4VZ44tdgaBEdNjsNCpzPI7RZIEFyc7YbB69cthpkdVXWeHdS27OveVIyl",
+	"rlyboy0117+bULbYiKtRjsYjeyEbHGGSS5YhjnxsBPa0PTvsz41ZLjLn47xTcrC3rgXdIdnJnvu2+yFd",
+	"8BFKpfwDenELDwq51DCRkp7I3kJzNT/jA7FO0lzHLv/b9vIeDJyNnSMWO3a1e9WPbYUx2HPtc707/Y2J",
+	"hUave9W0a4sPKVG/dZQd+qFdCxsb1zkpDkjT6qUnCszsTyhk6JPM7YUvwmSNDsTBFY+Wlr0DPhETixXY",
+	"IoD37bGhSoGZVS681SlgtvHzYw+kPwmfAUKbPoDtBrulfEXGADrY3/cl45LBSMK0SSrKwdshJyy8jKky",
+	"2GjelT5JCHnNKx/i1OiheBVBJGGByc0Fnp/aWMU58PRttljnIAaPe/i98jR8zaSDsKiZeSVwtYHsBZs+",
+	"cPGqUNJ58Kh9cbkbwXjUKlcugqJlbDLWAFXAe3dRLagEoHrPQbhIdyggEFHbW8ntSzBUDx893hpAyYTe",
+	"S2AhbDdQrodwQa+fJzpEBbFCCo683yWs99opK/GI5kVM2gg8iWhE9uieFIwVchY/Fu30jPRpo2SLdPCw",
+	"coYNnVd8E62tMQyVd+zmE8hKB1sYt93KufMhkikr+/nXREscSa0xPpI/TpfWmblq7sH3Yel+jpV8Rqk6",
+	"tlANOs3xB+S2Adb5aHSxuG/1wX1KJfnw9sN62hsWGl4utq3giazVU35056jH9Nb7sEvker/6kjLhbdvR",
+	"njCy/42Af55l+VrerWvtTPlrc7Yk1x3Z+BH8VpXoHECAPC8JJQFB3fb7K4ZvNN2k9oXujbgC/zAqUyH3",
+	"hYePfbETm+M0K5dksWvjHU8cxezRsoh/TI12jamBXTdy6lD8Mo2wCzyoksrHKk0FDa9VW2HLNsOKrUvi",
+	"QYjO6BK77nMHK4x2pzTX3ZrN0/Zy5C7Tv7HFpLucn63tZDuMXVyUm8QF9y767Sz1RoS+WxroMYLoZGKV",
+	"2fU66cPWLQgwl1VKDC9pAg7DnnhN7loK9iGgH74ryLvOOEhQjnbmiuFHZPcL5w3BJd00GjkMmFS3vgT+",
+	"ZV2z5TeWcMUynySIpJDGaSXFcX4Z7yZfOVn5TYfEP9gJCsfc4jPlY9Y4Qm19rmPKFISrZCGcEQf7oKtt",
+	"Lvx67bjdW0iebVPHlkTYv1TWmWa1fmyoPNzwg85GsMxJz+P+rnt1AuTasAM0l83l8OF9L5vL3OCsaqod",
+	"ZnlCj+cacipjxTohe5w4U+5KKS3cFUPLDQGfwIXjlsdhQ8KY/RJktxVh8dZ3NVRFHVB/dIBhjtD3vrIb",
+	"7G/4y2SIm43GjNzcO9sus4UoA88lsLWCoWIp8b1VA49NRBFSGmJ2SqpdGStxp2FWATSx6xH1fVLhNOgP",
+	"t6ZRch4rIppmHWp4UzACTfmp74M+vok90RfPQn/0+cT3yq8nfdM3P+AIPnAAyLbsJdpENKhwqAjlOMqq",
+	"EWhcjoUIK4ceP0vaKYXeZZDPk1yKNIlnh2rPXUtQSBYO6bAxops2YZyUuvTglz6MKJorfP3LYLS4kKRK",
+	"v3wmKm2dkgNAp9uFbxMCHwdx1hvnw/TjXvQf1x4r+y5nlvZyo/uHH/HqW/fkJo1d89Dm9zAisLhQR5Y9",
+	"UcWuS+5X1892y5Lmy9mG3j0zwJVAkqrrtpMM5RytKk4/ckpL7YRGQWcOsgHe4nviOVYxWCNHYFJ5TiMq",
+	"oj5QlsNGtFkPzJM6BHIKnd0C88G1eTV7GrrhL059b/z5+7RT/i6wIN9IMgT+KjChv5j8mWY/7z/NEgJ6",
+	"xjFzIZfyFtYwkeIqX2m86wtc7HKlw/CemsUqd6lfGOs234CRv2BEsmWOOodfroKMWC5hGzDguI5RN9fO",
+	"te3B2ow1FGAAgfsRtgSOCStDlAZTQBi7lNAG6FcKiibyfPkse52bK62aoUsyRbNmGYeUa9H2FF+G9YQo",
+	"VKpjjP121xgKu5orXRwBZ8du+QEshIwTpRa6Z87JS9iPymGEjX9WlZlH5+YdPWojMbLfj6Mv8VE75gD7",
+	"WNYA17SyKaaIP9o8t9F4BOPHdC4aq/9zMBwRUO9JaA0+PaMW4c/j2Gr4yHhCTjXzPBW9kTMn4Ge8avc9",
+	"QqufDcXaEgp9p/pH/7WEKPWT+No2gWTO0dbqSjWCYr2coHNNORqVE/YCQhcGoDBgDBHRLc87ggqtDWzs",
+	"2Uf+TmFWsY4xKM833bkQxaK0a2D8Z6uERqZmgcC3Z+qiYkyYWslSNYF1hOW3TpRV2Yp1Hrb4u5RMSQqD",
+	"wtCyB7aR08t+SDNICpPTy3T81aaKjTvo+6bO3iO1ko2mND5iZrioOJ0kEW+J/vqrpCA3xI0y8DOPcCqX",
+	"kBTevoZpP0bj0TtDnm7ub3C88WL1nW8CPvzduPD3d74pOCOLATm3FcvoENI6gPQ5pg5XDnvIUfVf1cI9",
+	"kdPL2vSAkcMhgbDEZs2EAuNKUVREqQB8/fRCrTi339Mv/RwyBOeEihASPtYucVAzNlZSXVEhEYq282jo",
+	"hF1kXaC+q4sKXchqJc4wWUqbUP4hCXYaaHHoBSR4pnTVkUzmam6aVV6wNnpSVjZziF4sG9zvrqRjtIAX",
+	"vAcGZv7PZXmeQCrQcvQmjoNlqXIXF6rehiHn+yyw+rJe4c6haECZaeqd0rypnTgTPIC8tlwL/Q5MZB0K",
+	"TxQsv6o5Gv+u0pcZ0zAmS5jZzKpcrE8SUNXm2lFC+MoKbATnfgHao59zi7GcKQUUIe2yUUODgrZAUUqX",
+	"DEXpUDq6rvRllm33BBnFS6pDdJuihuR5pqXWes2MF4UiETde1g93ISpWuDhXssIAFq8gtpZYTiF/olbl",
+	"+VxpN3D9fKXf9YE+AfXRx16WMQ069rl7CBf6PSeuqTJc3MO+t8L6L5Rs3JmSrosD3+Fd4TlKPhs4HKu0",
+	"65t4Grp2kym3HI5bbiA0ivTHg4XAhN182LKnjPGpX2Qwt8pGcbq7adIwrHE80NrnpaP3LFIsKJ2Indep",
+	"4Ei2wIAC5iWFGC+eBibIGnF36LcJZiv58mR1nXx+u0Ey6mDLxkiHGCPqQx6AZw9vqyf+/5ij/8kBFBz/",
+	"PhMzrbwSkef/8Kt34n6ACDnUhgr1iyh8ZUlQvmWjSl8/d7vZJ5nq2O+2H/QmOspFk3Wj9HwgYGNdrAYG",
+	"v/jSIrcQVkMjUlo1GxOD1qkXa4TCohJ4wQTy4yudVvjK8vgt4M0BCaFVI9gslFZwccXfkdylFj7nBy8x",
+	"zOFT5a3I8teGp+lJvoE59BTGV3NZgZo+8fa0vFc/tfcRgC4k5EYMH3fRmOX5hZCdVWKVGAZwe1JNH9YL",
+	"TrOP8GFMN/bX+4ZugF8LmYMdhDzIRxtNK0x3whiT9VqKB1wu8YI9V6NSLWqzEv80Z+IA8tqNFtPqHoBG",
+	"dSDT16rPe/IaYXjvKKSg5Ms3roWCna3yJCLLOWF2oIMBTmEoW4IYCwGzIXsy/bx/HahsXAQP3tpPOfvf",
+	"S4SPmVUMXYBWfmBoZhbHxSFaWqmSqpc2CtRlE3B+2Jw6PFEh5PZcIyeHiRutMzxZTFz0rcY16yOyN5SV",
+	"1VeBQNUlAWeghZ/T7kEXsZsAN0Y3rotQM/1vPGbwzC2nodCSaHVFcTUdLtCzTEVVFiQBF5AcN8H12hsA",
+	"usqJJik69eP9XLR+ja0EQgQ6w/Z96doHjxnGtzczdN2etwXIE1c3A+EJ39+cQ/LWXZs7MrpaN1eok+m+",
+	"HcuWbihfWKYL9+SFNjKTJhgUeT+t4s0cxpx0D5KYH6GHi7iQuqzbgBB5kyKb9jat+xtDElYsdbbp6eOp",
+	"M80p9INS7mWutGErtKuasfUQH6aqKdYub5zb2kJs7+xxL30QMkCGVE1VTrdN/VVVTqmBLrhyfrvivWYR",
+	"PxFTLhkcK2InDrA2bp/XqbJuR0mYBLOvrHj52kO5UIxZEodG6FjCoD9QJNVUgfEfHH5N9VP2RjsnrteJ",
+	"9J7hbC1BMOIgw1ratXEYraKLE0D7ROFFXYpj0YbVcY9S1E4PHyQg9+/2q3mF8RvOCIfQq36wAQFYm7jZ",
+	"AN6MPxCoHJqd8bIdJ+hGlWUeBA0m+Wme5Ft2hEVEU9hVC01y0A3FbKeYun31p4YEig9alHQ6Wy7pTBmE",
+	"zAnIRal6sJiNbJ8HB3o4KyZ5Zh4ASwddaMe4fscIlZVTYb1ZY0szp7BXPL0PqQlk1/cGobnzUgQ89w2E",
+	"0MeuIj5P7NOvXW7/MIRwfePc8GvzsoNUgC54GgEd+QDQHBIq0UykGjdpZGVVGT5C+HDTAyuQv52jLZ5B",
+	"MrgCUaOoNphw3u5AgkL2KDkOix+A58AhO/hGdjlJlH3dvQqGZoIyxEXcjWBWEi9MI84qLRs4J02jajK/",
+	"IiYX5VVRXAKKUbGBMXwhikZeTeKXRRoX1tUMtIPz7iuRXtcYkoxxAmO8SVusIExQd1pN8Md3uRyCl1p4",
+	"g3POjRzE84eH3z789vHXh98+SoT0/SxGtlyB/2lCbU0qXYJPPWePOhBzJXXiQ+RX4Ub58fTFvW+CeTAM",
+	"42Bb7+QTt2oSLpPrLiFQxWQxgCz7A7N3LEX6IXM8flBXxyCY5auEbi2ZETNAD/YPH25PAd1BAPdlYDuu",
+	"y0YpPn4vw9XJtao5JQY6uYnRML3Ho1xE2YG7TbhfRk/WENdki6YZtyijbsIWLqq/qow9KaSbcVBhAZ1x",
+	"QonBFPN1j/gmNInhi5gYojpD6pbr8HWZr5meV7WL5sBs5spdqKW9Bn3mda3dY0dkXb+aYRLpdkp/u1vz",
+	"tr9kPQhspaFSUxGmwSqGT57L1WBfgz+EsQ7S402ZpMOnYNW0UT0pUvSbcIYQi8mMeK60avAarWZMM8ME",
+	"/l3S3yAlZxM8lc9QciZxz3MxcQ643gMkYayIUwg+9CguzseiCIkBBWq+3sE3J1jL6CClfaI80DGC3y4c",
+	"gLCad5WtjIb3z5StStWu2eWuzF6EY8bb7kxhTRBWrq+qupzKpkwDleCw0cSTN+iF4g8IPQHzw8/8GAwd",
+	"JBeuFVxZME5zFA47NnEt2E4UklvJwdmK38EeZWdqFMbZKdMVD/DD/W+3YwxEen1weE0aHWgGXGfCT6Tu",
+	"+CPSwkcOy+949LaRdaZWOhJtcjdwGXhfyWew3wDRIsnePjVNKxWaCE3WV3Jlg/4M1NbeAu9BdQF7/Sb3",
+	"6C3dJINqmdVezYhP4yyCx9WXDxG5+wfoN6/iRrS9azMXltrb4faEOJdserWYePvUsIC/J1IntQvH9Dmp",
+	"cYifX74+9o0OyNE+k9rfv1uS8CNlxdTtnW9upvNfd5Kh8Ff/7japaeqqd+oJY5tkDmxTlecZQK28EedH",
+	"zMp8/FDUylFCflmdVw7UOV2qxk4xpBVxileLC6XZNAeNicJhlQm0b2HseNk2ul0sz1AohIahr//fz8f3",
+	"/lve+9f+vW8n997+ejB+/PDDH0ZZ/wjZ8Lbd5zTVE/90Xwkz//uWheWFo1X0ftihGB0DPK9dv6p3Aj3e",
+	"X+OG0X/Z4YgK4mnwWsWylx3/2zjEk0ixaMx5I+e4dZWzGAO91xYeEd7mpkEI19reT+b+6kVJ+EFdfR/d",
+	"iUN3nVVvuvkWa1pHrz3h8f66zo0VeStl7z88xFhBwxIp/zqdl/f77k5p1eOH/fdIwcMsuHIGPX8jsKSe",
+	"tORoW3z5DEsgX5grwT62JI+0Y9wvLpxbFGR5kjoEByRSmr/C+a53rXydS7W6TcIOe3r927G9PRszq9fs",
+	"eH7rf41UfrjRfDN8WG3b3HYMykbJeXaAHHS3HjK0o3ay8zXZG7sWj6/dMQwyjUsfpETGrtZL6u6CSxQ6",
+	"7pmPB1jfzbB7HCs8nJKC4/O6uXawTsp9eHmIyxrjL4tGzar3lBzMuZprqZohjtp6qLy4pqLoWmQ50byH",
+	"GRaoEmNDRZslFsIZ+G5Rr/iLscclTEsZcP1NPxfplTTOCoohZ1/ZZBJkQVo3FH1hvHQM30Cp8UiVxW+S",
+	"Ga4vTnKB7HP+a7RiIHWSBG+x9pP050K4K6AOoGkKsnXVXJmlK/YE1iQ8gJ8Ox+kLHrv7qqmcU4zMhSdI",
+	"J1DwMBB0ElFyTijXyeTYKLdstB1TDki379H4s2b3cATBYQN+48xuqPfOGz/w2VCW8GniQHomnSTNi1tK",
+	"pdUff3z5LOYSBBb2E7dTsUWVAo7xNWYnwNBaPIIzVJX2ZwV/HIfUm8qFwkY+W9V3d4vnhkYUgXu7TJp+",
+	"CetU/FuRIFCpZOAJsg6YA4iYbFy6Yrq4/3/uLxf38eliT/iSDzFcAt2S3CFCUqCdLU0+6ltoz2KdEZA3",
+	"l44Ic04sJ+pEQwUaASkUiIOc12xdN1vS7Zj7OmED4eyhZL0njiOQOC/3yvNSTrICcyD2lB37NiBOOs75",
+	"JDEAz0BTq6xctFYRcVbRn7gWgbPfYg6PN+s7H0UAa+9Fj/hyktDXjiJZPDbbHBtmguVQbySJ3pm0jULy",
+	"RFpfCkGVNxont4dRgTD/NSLb56suJtkkCWljcRB/nrO12/BRTXkBGVUPW5cnvHIHV1QXsYm2fQA97Srj",
+	"2+67QwX9tNObSfvtIWTnCJWF0J3wph+RN3E0GJ3UMau0r3y27vqszlUOiOOYETyX81BXJTZenWs0/MHV",
+	"CIuCRFHLFRQky5l08nX2j8+sqZdOhRrB0Mvx0+/gNrpZBkxvHZn80iVwdp34prREw8DYWL9FJ/Q82Hy5",
+	"ZFR2y/hHP/1pvbSOyr/2DOVmaS88C78UY7//fSR34hFEutm9Id9nAEoCpA5PInRMLnHSTz/gULgoqDNw",
+	"AlyKMafS4rXoT7lwBrO4ofTbUOwGfJ7ti31ZXdg1mbBhVcCpAmK+6maSVo7r/0ZuuEZ81F+j1C6rtsgn",
+	"xVOt3MbBuoV5h6SpSiM6Kp6j4NUAWzBJGZgrandZJW/A79u9sF+0Xgi+X8Pd60NXyYfCa3c7O5dPTzmp",
+	"/hWgN3jztEBMq6FtN3gzbo6QxIfS2jkRxi1QLYZ7K/mupxA+NpG9qHPAFAlSTsimM+lp6Olk2cizqq7c",
+	"KvXGzexKT309wXcY7GxmMwqLNM0qG/dI9rwBmcsM6ZHNF9wGJtpCpGqjYVCqIUz6jAFEB+4n5OzvkqKn",
+	"s1CWvDKZMiLwvcDTd7bytq4pBtLvSHjUxQSjCXo7wl93bbn3OtTGZVNNUjKubIofwHWXVmxwB4SlLK9j",
+	"NWcAvVBMbg+Lk+jMZEhxO2ZLJIyFkHGRNJLE3RjrAVa9VlBF9Duq+S/vOTE8XwGuu/m8o7loy6evfxRL",
+	"KkiF5ol9BLEdjKIAfnabv32qkP7qS7taZxZhX+4I9Rd9aD2ik/bsav1gwxAnzkxgiP0MjUqQIQIV1VmQ",
+	"HinIzLpIVNWsdf8vbAvzLf2VyXDslwvuFi9GIbl2ymN7o4oHpmoDxqWTUvXs5olYrQaJvQ28/+2FaVz+",
+	"+g9HNLkBuNwYFP4Oc/SLhMwIYadh+ZSetpHovdzARXd3oK0BGHNjsGOqs0bJS4y2KUqFtU1L+LuyppaO",
+	"/vY3Ivw9rY2lb5n5BEBwrIAe8Pcqm7QhpBXWGDTtVb4EOlyZRGVs5AsCW0ixwaI3m2grj6230tMJhnms",
+	"zf2NmjIyYcAmkSjkCHhpvIZKMoxdxFXMMMtmqVojv0DjH52CPQx6+k/R2oYEdvadcRzEwZI2ncGxOFsG",
+	"6EVtYjQRLxSBkePvzY08HMtFfhl/xO9T69eQ+64HpitU48Vj3afu/Ohd/LlElJ4IIuT/6AHIoxBtCgfy",
+	"UFUbw1IVKW0/BqdiEEZ2eq1HDMivF6aZ4OgyYmF7zf7uQ5raa9YrdURFem1B2ReJgU54PhUgvwZ0W+kt",
+	"n3sbQ6sGTZCeDqPpm9yNU5qjEp0TK+U/TcPS+aZ8LDzGpFYFZuYPsI9fQoVjWypycultp5/4aF/hiDD+",
+	"3PJBruyLSnN6W8eGC4A6eXsI7j1lzWMO18RU5ZTqx675LvcffrPV6v7LUjU90aP4k6BHuy5CDBEtVSMa",
+	"VVaNxylB1/iVJYYXRcr/d2pK9Z/ybPqP5f7+4WO8Ev/z/epfnWj8w8NvvtlmQ58R1BCNum9ZOQW5N+u6",
+	"molXC6VfPhMMHky6qiac+0y6VT76L8WxDOvhfRO4I3BFuG6x5b+q1bQ28nIYTEXfHE9g83ehHKWnzcrD",
+	"7zoeeGVpoHviFUVwhx0MhSpCgh7NCJw+IAb1AXYsmzrfv1+hr7jLngo1awkyTT0a07SyS/FONU1Vqk6U",
+	"NWxmXcUYazD1TDxnHd1Xbnq/llN1Venz8McevHT0YMRPM78coU18NB5dqhWnQu9h+uZEaqNXc7O0Hvv6",
+	"aOSb+v8O9inxezQe2anBMTObSoK5YWjr8Whx6JuYHgyRnI1Kv6sao+fKx5oANhiFhIBUNZspVBxCiYt1",
+	"rtdanPy1U8QlKfjmSR3Q8CsZuStN0QG6Na53sqkQN3TwbZVuQT8fJLc5lt+xUXMBt2rIJc3nZVdzyjzt",
+	"FxULv5diXp030qnCI1E1fB5oRUXx7Pl3z0+fi/uGSdEWgooD2vYZ2V3yq/SFaqqNw9TGO+BpeMrFscVU",
+	"EkLZNeZSVI4uj6T+FgVbVE7801RalTca8SVlnA1Hz+LTkXP5hnlQiWrljoLIXnhEPW/r5toaM5NonlS1",
+	"l4wjRXToX12YWgVun2gg9CTFeHETmwWpPqpsuZO2FBdQq1h/PshcuCatM9A+pOPIJDbxxB81g4t2Ejhv",
+	"UsIJh9Ofb/aV5TUwmoIekPIoXseF+rltNkDrPjgNLcrU25BweKzdolWblszmfDnEt/s3vAXdhuyhQ52W",
+	"stzPVrBEMZgm1pwPtUDM1fCFeEoD61mLXStEhov0+vhCYRFjeeVuHum0lk2Onf230axj+3jDNEoHIEv2",
+	"oFi+K8a01oVVrkBZBHMpZA2s//zCJ+6gpQsrE2821nQ90tctywuI0RaFj9zRWDbAYWY+nGhRk2hd8Ywb",
+	"H3OUcqEU4I+glcc+JAsjki7Vypu00KLX8QnvzrnLZjVplhkvLAqGBH0SOLIdt0AdbbhoULLDmdA8blZU",
+	"eGayIgmRV1yrGJxm2d5CyKq+TFAM2fWy55gkJT6tnGN6bhS6jXxg2y2YbsCOO6GczSpryj65rBbJsqZw",
+	"PqTUJjWnE5220ue1Yrsm9MGQ2FDLhRsyM/YBAKHcaA7oTdqMQkRBtHgkqeIHp63BOIB6oAly/IqkiDpg",
+	"Crcs2fYrcsn6A1yqWaVV8Bjf+THOg5cwtcUMV6rv1Ak0S7h91gsDshVVJrxJ5Abf54MxITr6qrry5OGv",
+	"Is7hsyvt5PsYZZDKRshZxLGYS3sZD0usBB0Ui7l8nw6ntRU7olKMR0udBUb/q1rxIZkZD+ifGS+DwN89",
+	"0XwYkAbcuRYzCEwxQVWVm7FidXAGt1Bj2aiVHEgMJU3bJdckXhjxa7o7ymYFStMdlZW8gbi5sbpkTgJ5",
+	"Ddn27mZISdMsF3iDzkgxpdpu0cJvlxjRtLejZ3npy2Z3rgMQBfQ03WfCqIFpEcic123QMoOVnZw4GGT5",
+	"H4+onTbiXPIzx3Ku/5CHdE/NEXS9Mr57HDFDvROt9nj9qn9llvs1o/LAry1//vrgtsU0h7J9WCj7nlUL",
+	"SdgRDOAwFq5ZaorFwRKrhw/Xuuu691J/+esfn3z38uQv2615DKy89NhabsQry2/2E/SNrezUzMZayH1B",
+	"J7STYD5fODCO9txvyG8QPZeKKgCPkU05MA5l58LLr6V1pw36Am+8ONzODRQfptYTbDALsFrpqr9egFPv",
+	"HQn///fk1Q+CmmER9XVjnDlbzoR/DXiOQsb9pJs8FalUOdlTUOf5qWRbPnt+MeDMGYxVRmXr5eze95BH",
+	"UdxEUPmnNXoyl4tFNoQrTApLlAFPLeOYrJO6lE1Ji8FtbKzwiShom4pJc/IeMdPQOb8t8O3dnPq9qNTN",
+	"oOBjeJ1YEm71bn0PC7SFENtXTXVe6ZRrbeYRCRF7+Np3sq5K2aO8sAHEP0BzW9rrTy2tQN3u6rvqUoEi",
+	"UVnITkpsAxyTAdIsIP7YOwj8yeMiYFPj9Gx3qD4JJm7TaQwuTld3K18BePyb3wNJg7fF8E4WavqxmZ4g",
+	"9XNOcSoH4vsngmrpC6WnpmxzjLj/m9nSM2RFNna/mSeNGTrXRduyN3ARBPzN9O68zzFA1ZxX75TGzH7M",
+	"ClS/LGUdqxOzXgeZA3ttFJE/JjgTb5O/947uvf11f3xw+PWHP/2/f9gk+uzIRPJgLQl5bAEWWaPZ9T56",
+	"qvDo8yXmOAKRRXbkw3yBFsjRi5s9EGKHegUyGI35w+vQAgwuVWDWxSr4Oi3si7BbelY1c3YqeQM51bED",
+	"sBPY4iRyCy2cXECq5c3x0Uw7cdzXaEF7Cta93BF2Mg8OtOKxglGQ8BYJ/V2V3rQfai/u7VZMZemmZr6d",
+	"zOKwX/EbhPv7zx5IKM5Bdk2lyiMozQA+oTHarDA6pAhaAmBnIMVQ9INpxI9vvtsbKt37IcSZjP0yZvno",
+	"+jxyJef/iRo8l6NlC2fWuAk3Ifvzi6UO5Rrbb4YgYMrk3RMFWOK4Au3Kl3VrGgM/VXpqQN631TvfDL0W",
+	"m8HU+qtEGfSLKq5McxkWNvg5kjKi7dK0REGj8Yjmhn8mswBFAgeKsflxWANPbrLWr31HyXdvYp/Jtz+2",
+	"uk9+eOFHknz3sjWosL3fofl+F2Ccmt/IYgD0GMWhF+L5vUbxfnv4jS6qOsxvXUK/FZPq9RWRziHlkfaf",
+	"RNqqYwwoKPMxe7a/MGLiB8QAGZ3GPPu4m9348+0Zz6iFIb5QWgqPCxZ9eQmBsm32DDG/9qa1WZZ7oZQC",
+	"xsjYo/v3icb2+L29qZmPxu13ZqbBsrijoxG69+7/G457HVRkojz07zVt3xQBRaUfodYotoeFzQp68ExN",
+	"wmXA6e0gV1EI9JnyAfhjNp1DNrxQeNWRwxtFRMrC0wa7WmWM4oc3Mor/FvyMX7xP7xOztE/oBLptHw9u",
+	"1UTWGRHzxKEuhwESIagGPYwcPmG0CrTrfaS5uJtrhNtv8zwRFg3btqvG76/9TNxNzL7zicmUMZa/qwEs",
+	"dmKaLHTia2OR2DytwLNKOw6AFvhW1yeRukno9K3HBCR2/AHBbol4U1lmV3TkztRUesuTD2trqFh/gBJC",
+	"AfQWYtzWceAxZQ6Xb3Fuf9mtfOSiMWc1E01GayE/azJx1PdAsEYLRAjB1CKRlLHcxBnDPQ4XNpyyDl7f",
+	"gN8Fj0x8SJ1dLhamcenwbrCweTObz7cguk2Wa4PkAqR/c5dJbOsmhjJs5VRZ90ZZTqW/+ahIX8/soLnc",
+	"ll4YdXbStjBQL8ShDShdYy5H400TJrSWvtmGKrGbJgm61bJhgEA3vdiUbi7bdeDBRqJpLi00KPQEDpid",
+	"72/r1DL0xcrpJvgMejUxABW4IEUPR9yNNForP4xkg0a9Yb45Rehz2pa/LZX1Zub2KAPOX0ZcC9iA3sXu",
+	"n80XsDdtvN39wWg+sRr8kFHAW2AV8Qa+/GgigGgYENsQbuZeX8Mx87VxGCQSH2sjGT3+5uGDRw8fbS3Q",
+	"E/GyYr7P40ePHjzamp/UX0HNA5uvbyGXiVhaLx5UnSe8xhOiY7Yb+Prhuv6GteVvyNhR4C0TaNReR/2N",
+	"fedvSEyo6ioclBsMPGltdYOLstVM/7XRY4iOMJLEz9JQpspRkI4qewpqprnGGadQkiMAfUnnQO0fmJS8",
+	"U1JpayDbFmnHepZ/MdahFQAktnY+WnmWmmiOHj18cNhOzHvAYF2Dge7Wqxakc2ilWGb85PGBFPQkm4DO",
+	"+hjyyhbCQA7tIFdFLY+5FG/sFHAJFp/gGbiw7UUbvSZhd/BUpt1jKJoLP6UpAeZKd7w2m47bX9jXsRYV",
+	"wFX8NqSlgNnLL0WK7kBzLFJ4pKhGRzKRS2e2cslYTJDX1q9FHylkDnse0XfHGzuB3l1fDw9LFC64VjRN",
+	"ONZw3WXbvjks7Fr5WhotwxnnFyvNV8+SFtzmhFjtr3Q88R6fGvLTLqCaIATz+tgXSpGmooxUN8EyzGll",
+	"RVlBxmYp5BzRNzkOu3OG5EJOe3K0pUOLV6tdfznvo12AcufJkz6L9ruQyyfJyT8wvvG8MctFLnpENufK",
+	"OsJl3eGowbD/DG3mThzP6nZ7y3WUR/JaW12qIGXOUQC/TtRd2EnuMqxnnGueMAks85mCI5WLbo4/9LFZ",
+	"fsSTpd3bPlrf6qYhJTUpdgCs8GcDHMaEWrcLZMXNude18MVz+Hdd3sYnL4a7Vj6YBLF0KOcbzKzVv1TR",
+	"mvEdcsJdIWR7dZoU2q7L4MdDY4iHAfhGdo1DoSlgRO8AarwFibvVXjY+kWvlZq6+ZWNNCCyH5ygP30tX",
+	"XOGgltb1JOhft2Zav+hv6j6YNamTEvHCNKG6CZU1hJuseFepK9UUCFNkyZblsLwX18ojTxBdhbxxFl9M",
+	"KvChkug/W/TtFbBB0hmuz1cacWbchS+aZg3351sci8tqemnHUDALQ8rllK9fxG3iHtPSdtjnXGogiXZp",
+	"PMORFFKLUB6aMu6qplUzj3rDXrB37CRUHKxsWg8Gb/owxTFjE3uf4Jg9hBK/66Af428WDzCjHuHY4Y6u",
+	"KCUBDwavG25YWLS4H2mkB+3ZaJyYaMYjHjhJGH6dRuOR3wg4YdD2wHgPIKu/+37gw+ukL/j8JPSHv7b6",
+	"hG9exX7h4zH1zQTbl+I6vJpt53z0l3zt+HfeLKmHdcfOLvDM0Mrx1CMzd/nH1CzhJA9q5al/Ft5rsLr1",
+	"ZOP9CqSLlys/3UHMwp/RRU0YF140DB4/qYWSTV2pJoDWRWSGHbCllCwnVLctokpmAE/jYzbvN9tY0xB+",
+	"r2TNYWnb1vIZP/oBjgq4YnrCatAeYvviHp2yjgK47FhodRWFUQFBxFYYrsg5H177dVmr59Bijlo+ebZB",
+	"bzg+e4v6LUdIbCGSDdxqjI5XWU4/zduMmiyo3/dkphaVXiydFQvVMDTbQGvRdUL76Z1BlWrhJIHz3IVc",
+	"iBdvXn0vprVc7uoqBC9n7jn6ywJu/z/bRTIT6l1qXlp4rFPWP3msPxsAxdtaTpXXfQwFijATTPGWpVOI",
+	"QEMFdMWqUnUZcVEWsomLER/G9+ECIxh/IIuPlldA/mPPMyIfaPOZ3CKOwyWQpB548kh4OlNvVhSLt0KP",
+	"QJacGDzXVNkEsEcx2waW1zI8GVeUAd9Po5CFF43iC78Ie1A1jDDGtbbUfFH7kr+dODBTZqwML8hqUOlL",
+	"3MfVQnFFvCMhQ2tMEZA6IhaNmqoSsyzNOx+xWunLr6wooIuiB528UVM3KSu7gEOeSRBdJpnrzVKHyvMq",
+	"FLDwAlU+mWmjMpfEEGGjVMwKwtD3tutl14wU+v5vp6fiUVKc7EgUT412Srt7EHYP8dNJiaJ7UKIIvmO9",
+	"5N5zLFV276UvVTYWBfud7r1AXnjvpS6rKcnYWOTsDVcwu4fF19KNiCSarWhV7EPrB/Cfw0IwqkzgD3si",
+	"s4R/MyfR67boKcyQetpa/cEBht7Q7wZ/SDvxdugBA+D3sn0CLW7GmoMnsq/2qbExd6MzDW20Yk0E2UOg",
+	"LptK6zii8ShQ8mg8qs05BmfoodHXkbOcUGvxizdJu/Hb78x56/MP2Bc7BCddC1O7NEey9AxIESAzpRZE",
+	"SwM8fn1JuS2pd93Ug7+UnAwbQZA8lJ6vXbQmBZNlmppFAVjzhcZ12JPKaCSgJFCWWWVgEiMSBhhP/UvB",
+	"WZbhceaKL9cr1SgqlFCOWyzONBCNeT68VkFHvM6xPln6+srxZsflo2yCqxvBE/RFbbwkGa5VECtKCPTW",
+	"wDn2RktwH0ntsjInlg3K7Ld2Ww8o+6gyHO8BzTZqlrc+f9+qPoDU4JM20li8hkhcG9EYM/fYmFWz0xjM",
+	"1TBI8J6YkXHMKwnpI9hmnF6O+MfdU9THCZ5F9W6deBEBNi1i8/z7v/0X86SQoNYmrSqWSoQ8ns7N8agV",
+	"f5HGXTzILV7U226EiRH872u/4N05SGMJizbMJy5djP6j7n1nfRvhw8bWZuoRPTYNERfpqSH8s6mpl3Pd",
+	"z9orDby3kVPkSSjtHuz1ldfYCOUctz0ooTA4NHxMubdN7c+jh2Pzck45xICf71vD20gyhnZuEgkSiaVX",
+	"diVQ1+61D1IxYY+SRCdeOutVklItlC69UB6X3WuCqBevC5zJPTI6wpTRvTcyrWCcKON5jSkaEjgYYR2s",
+	"qLJoeb0Hclgqd8lFxcCPOwhZLxozP379cjQOn15gAzzWpC5yTmbIC54kFtITCSwfKl3lWV6MdVkXRKjM",
+	"QI1xZolVekAEFo+Qm+4jHZ+NnmQrBdvoz7+ydD0qz5LuqKjNr158Hl0Yd/8PvxJoTVV+iE9GCfjDW291",
+	"GsHWoZmCrSKjk+ffPX96Kvz7Y+8j2ANtVByfoFZKd/w/RlZpaxp7/9/+MRI//eX5m+ftpwEw+4ESh/sZ",
+	"re5WLb5Za+gm/KmWWNZC+zxTK6PLRGwCQZxCciCBacFYVPs+V4o8/FQ/mP39Y0pzRj/L0ioB8pGxTjz4",
+	"f1rFq/ZESIeXaEIGqwLhPoIDCGXEHFDZRu/iZokU4/RsVBt7JUSyZXuC8fSOmHeYYdVeP67FX4EWDMMu",
+	"rjM1qPqhrug3TJY6Vw7dvYTNLEWRzI12uYCuISFlP2Zse3MKFS2EIiHFmrGJ7TfoqbqqrBKo0PZU2bpr",
+	"+/hmc0nTB3vdE1W6QBSow2/85oxFWZ1XLmJcJld/Mbm3d0Q12MEjeabQtM6udQ/AwOCut4bDsIPttWue",
+	"BvtXsLCJSlvVOIzMpndDCBgCkxDYhTcz7U6P7CuNNInkuIFQsnbhjrWvqmuLSUhhFtKSUA0C1BElwnAz",
+	"NAzQR8xcpVSMeZ80O83XcqrDMmyY32/Ollt7zAdYUL6vE8pO5SJfWaIbJfdLvQ31wgtR8O9ptgJpgfyH",
+	"UMldtL2i54zFvOSuJmPsWBS/GAA7KPztBH/7EGu2woUa/X+UTBd/4iR+YxUbJkhcigKWKPCbQkwvjLHK",
+	"xpCxyBK/svRaEmgu48DcuruC1xVTVtBNKM4qLZtVWHkPgwJ7c6Hey1JNq7msccL8zORCvS9agYy/Rp3F",
+	"L8LoaLRYzhcHSWjH0ejXf4yAyP4xOhKHB3uPPnCYB0a/sqDgL++D0YfO5T/wyl+/1a/HDK+hheW5yBBC",
+	"Tagypvkky0sK+8+/4vKNjnDx3q5NdEtId9fUEmDZNxhr2VDQbjDAkUAGMML5c/6JaTId2Z08onE1bwXJ",
+	"qsW2dkIkW4sluOrXrU6bStadLRskIb8dj0KU/KPbovdblmKvdXoSeZfTaQ7TBJ+D/c1V4z8k65K0cdBu",
+	"Y2sTlc7lxb9ZahsNnsGnNDVNmUboMApQZQWWvqCSM8NsO33ixFK7qu4rJVOSyCqdWKimMuUYoq0I+QSl",
+	"Ia1USRriVBVDx7IL8wEihnzqzAGDi4fpsQN8IBvFoY4ar3nxUPy1egIXC59XYeUKIanhBOHjLM9lbOyf",
+	"mflsPPLT3OkseXtA5jB5fnrL7PCaPC21B9KqBTNuaD1Zg42EszUXt4OAX5cxhGaX+yFSaba42fW9Ausg",
+	"rKx0Ow+LN9C4HmKBc240B8MHnrPObxrwoy0RwA8ZDoPvVU5gErpKRuIv2sA0FPOMHfI+N2Ucn8haPYW3",
+	"l4utGEs5Y5Th6POkSgnFvVNEvXeyoSE+VGCGySA9pHEMV6icyEYl6Lfi1IhGLZR0HhtEUX9kSoN2Kudd",
+	"e5W7EAUtJSvY+BXiGKi5Txu2saU0/fFsuUIwFBx8JnoCm83z84InOZGu8M1ZWas9cZKWnF4PDMVrx6+b",
+	"dEQLyGUXcsdgPIh/nWCka36MXkmx7D1Jt6J1KLfkk7ZxOPZvUAzY9VRCp0AY0mForOsLJxsmA9JrnNIS",
+	"FSTSgNDfywE2xR/ox/s/HH///H6xJyjgJQmRHfuonOgc5SQ4KkKFOEZTjHVBIx2NjfDgOxSXBF8iGYUa",
+	"qLjyH3+ZP2w+7318fJ5E2velnMzXPZjkz4Z1qbSY1dX5hWOXZUpwez2e0j5yiF2ukUG+qbQOcl9TC9XY",
+	"yjql3ZZxLfUMa0yqcjIMvQzsWAR6hewPtZNSOtku4e9ZGFkfsOo8cbm13FusrEjZGHcfQxeWbhxpINmb",
+	"7PWhmmwWNNWC3K2YWV9xrFfaR6BgSKhTCzx9GrCpr7wvkFLutMHVbi3VeuQovElILeQJWy+GvEmUYimK",
+	"ZxiG3bM671TzFJZlVk2zkELon8ogDLiLkI0TXyeHl4mAPD4pSSUFwdLnnYfuNGd8eOCZQk7naq80c1lp",
+	"W/QUENTnqlk0Va50wclfju8dPnoM1JsdZduelG2/snap8kK9r8LRUrIRFe/I2lqo9w6usjxMkJz3ndFn",
+	"P5wQG8a7+OXrpMhOrBqUzsGbcWdmR1BYyAqaNEqrK1lviOP3JYo0Ijk3GIjb3rxQjs+viN9tMiGLpa6V",
+	"tZ3dDPUcuXhEeHewMNF7PrVxE5RWhqtu8EoUnYa9Y1U9m9jqXPeF7ydAtZE+nv7wn1nAxEHQAYHkYuOB",
+	"RD1VtSaTLkZ7xO2js+Z/3sAbbpzZttbiDcIITpRbLtYHtL2aXytPHs3i7Tx4BKrMy7Bo+ZkspLWARb+l",
+	"Ysqyqt29qpXg5u9dy3cstid8e3mnidIlXonDV/k5v7F1cWPF2rWppf1mV5+DWDfEaf76GZat6E0k2SA7",
+	"cTXlxAM+vIIj4Zbks2qGlZKAUDHlWaUPDN4hj4MhT7eezEpfekTYmxahWBvUDokeLklCaKd0mCbRf8B6",
+	"56V5bzJFwGkwmMAWoWP749eKSBM4wtIn2Rq+MEQ/OC9sxAuYcbbigmR1aHNkf+Z3Cjn6dQfK6av0G6ef",
+	"vfkwGTf/m3fpbuLNoJ1MjQZRsE0YwdH5h1+hnQ9Fnlu63nIB8IsXBb372nq4y3bQVqOwpvZUDa3vm93/",
+	"8FhYlWQJ+rb+NuLzTije6doXa8oKbgbIfNmt5ochZXtg6dgr+sLlxj6xu4Ae2GedtJ1PG8FRr4eGEcMn",
+	"Z1fKC8m59fKHk+dvTsXLH05fCR/mJf5Itqox+rj+JP5+/N2Pz0/EH5OAsbFgIvzTiOvhjxbGuvNGASp2",
+	"rBF/+DUViUfIpfuVSW9k/8IvdcZHvOUw5wNbjm2SYHt7wSjXvEB6LoN8sZDQyZagCU/Z8O8mzM1+f4y5",
+	"TL7eAIHZdzB8OZKuiqzqcrcDSjx+l9JTrnL1gCX1VxI+PfZD2zQfexsMxxeUujbTyZke6MRxPcMM1gX+",
+	"HM3mSYQPJeaZxqXWKkZLmMq6jrZQODGEWe9vh4vlWW9hE67FbzdkTMx84EHlzRsy2h6lC11gcKQTK+WE",
+	"nEKRq1qV523zmjbe+ocmkplZtuJoEzOgH9ckDx4VJ8exmvRpjrgp7Nwe6FHaEtdBq+5lNzQbyjIJLls0",
+	"iqLLCnqyiOaC7ILX0rqJVUpvNFQgHaxVQ+Uu2O9Rxd2F1UZTHNzFDXo1wrJfXWDINg7W6LrSagfDRJYx",
+	"Y9K+eqfqEAdKXoAgzl5VdQnuJPy9sJVTdo+GPuEcW/STjRncGkDlbC0RyWSTeSRvBo7HJS7dV9bTWbZB",
+	"WoZN6q50fhPQHOxBN9cKzpIBFGU5eh73CY5mMjaQAdE2zeGqa/Vk1sU+Wq3tfMqpN/RkeCd/YE7oSHCO",
+	"n7tQenBCVaC4DQRLTwnZNJBPiiUnaDPM9DLhQsMJz3o0+G3Tj3jXwxCR/G2CT/t+2tNsrWQfb38TNqgn",
+	"XwC5JcF8IHQVfw0Tbp9j5CXhjQqDUGoITcQQQxvCOTG4gzzYJZdl6QR41KrpiYLHOG0Tu/kKSx1ZJ/Cd",
+	"WPGIvbMYPFzLZt5xjRDxapU9VNjUBKH5suh6xbSpXDWlvGrWoDHzuNDGVdOe5GIkoYmZzazqmRvPBx8U",
+	"80ovbXt9W1eCOPV7AKvRSG3nFd1HtblSjQ97vnEe6LNMsDwXkhnYPCUebEtkjO3i5vBb8ZgTUXEm78Cu",
+	"K85/7+ciZ8pdKTj6V4aPPiI5kcYrz8w7JR6MH+/v+xxtaenzwAH84vGJtwgkcPP1yCM47T6BZIdR3L34",
+	"wamWeTtTY/T5BCl7y2VVVjNW8VH8wHNAKzA3zRCU/LDpcUR+I9KliITZOQGdk9oeex8TDTU/Osu7xgp9",
+	"YR2+ZyorKFceIceACplp+VlYqO5gxYN9vxljUaCvQhd8Oasr1eRlO4pjKc7URYWgZNQy7zNTmUdchDN3",
+	"JSvHXr5Z9U7x0rfwCLAEATU4Go9oTvANjmhoHcfKqVd/HdHCPfFt4Sr69vAXbpNX+NQ4Wfdi7cBvsHQS",
+	"sVjRQn11IZ3yKCM+LMOqWk1dDuGExpHFoeLZZX+rzrVpsgn7yhfoCHXJHDnUynHI05YIg+NPIF5awSGb",
+	"3mSwO0D+RCbgPt2AqNhSpHdgRhsYUPJjYS7prmOyujMeZKyKkSIeegF0LX8lXoNFMcFuh3LfTOdx23Oc",
+	"pY9H3IIy7z5byMkgagbpdZOPL6NIJYoo0v+Y9RI6OkSFG4BiVLPZ58c4IJhBuB4MxH37RPAx9Ii5U8RW",
+	"KbDSBp94j4F7Wz1/VBUx1BmPlNHIrhb94Ugu8LxtZMHccXNFgs4eJUsXusrSrlOLHNw9mGKzV97y/Jyq",
+	"Ls6q9z2icGI8Wvs1SazPaCQXcrFQ2hJ3qiyG9FC85sXq2gVvO/K90qUtxFzJFNDM35TWmUW7+7VCqha/",
+	"KC1ihdml9/lncsnZ2djvaxRUf9uFFMFSTau+cgrW8br50WB1voj1OfFOrkah83LECRhpYXSiCfjDwOU/",
+	"Go8QO3wUiqmERtgukfDAUtUVgI5m5tkhTBppWqp3EzxCu0LHjeA0Siw0Xm47U1SPvGTQrNsBl94ZNXqc",
+	"4EU7EzKxH1PqxBCQ6J3xnSPq1tB6Np8e+zlQbA8INOFfd7xPOKrR0cMHhxQjW1b2csJffvP4IX3JocRI",
+	"sD6TCrrA8POgyh+MR+dyYXFFa5n8gO1gPC4JPqMH++UofJ6EzKXDR99ScVL4hVZ5dPDnJ6P4hR/Zwf7X",
+	"D75+ePDN4cMkytL3ww41HyRD6KOjo9Hh/uHjeweH9w4fn+5/ffTo26NH3/63T+g4GkWf2D65xOBU1mXn",
+	"1Uen+98c7e8f7e//N664JPz9wxiOwJAZbO4aUd5CFhOP57KJkHDH7bidSxRbGWp5SPY03xuJP/Cc7xmL",
+	"jMDSpHkesXzDSwKnPFNCipm68uInCK7rwbdLDaq65grgSIW+OErM0YW+vrLicF/UXLyAUyBME+oL/NEq",
+	"JYpz5SZL2PLiT+3K3pUVJZQfN41olpqA1uoyYvQOXK7bCQHq1IrhaZO9jeBY0GV9E0kzHMvehNNtPQ+P",
+	"tWgf9W6H+53OvPA6cMWJbazXC7oSZuaUTlsOlvd5ZW0iuiIlNArSDeKXPidICjqp4kKWaXbQfNwHkTdw",
+	"4C02d8uLEthlvpJrm3Wu901SW8A2Gd6nv96ynaZM+Lb6TDIlBjzeHx/HfH5NEM+dw+xeDIro3YCJiU1/",
+	"ZSPvzLuq+FK5o3FuxZvmlq+DOO2vu4yNp5arVr3FoNaFWtPDXFO1XPUrsAgHS0qTRU4AI0omdQ2mm8p1",
+	"IaCwHyrNb4pfJnGcNDsMXUsw5GlHrUqaIeMOsTKPABLTHhXEqPdgdO2Eh0ryYATrip9fUFv0xY8eFABN",
+	"kDZv4C1AG1yosmhd8ojNwiUoPLmRQLQnioXCWMjiqE15+LT3qZ4ppT06qVgptwcIKvKdrDD1BF9Njlva",
+	"CfpiMWEIHvFei0Z5YSRdwCijjUc8j9F4xOND3TV0udPSvknapW9OQuv0+XXow6910tPGsNTXjTmDxwKK",
+	"g48TjHSUlGamKpsJJrlpAtvqhqWy7RxkrhvgP7BX1oso8TpLLpn1e2ztkklhxNmxm2RV+Wdawkn7Vo5c",
+	"i8WMfs3oVgIbsaWbRBmlRYpyVqWiZQQoojhKE8bjAx/XoLM7CDSyRyXaO3z0374IXMSkCTre14nyPlKr",
+	"/7v/3z8dXL38p1l9f/LwYPa3//zPBKPGK9Gc+UyCxcGDDHjNfcRp+TD+eDWyPqH9Y7iA3ydZvsLv4cgD",
+	"b7QMc4Vpk5fVghHy7GDc3k9dwYsL+/ckhvufmdQZ6M5gDHallzFpvrIB3V48f09eJwbD51idm+zFp6kz",
+	"9lnaoQJrvRWD1PpCrbvmurwMArDl1NUrQUFiK8qeDtGViHnAn1jRW0iLj85RT2/kVQLgXuTqsmKVgUk+",
+	"SHg42UxjdYJJKZ3MYW0MLvw5vFs+CBOFBRAm/QEgL3V0qLfQfgsIZMpxkEC8Dw+/ffjt468Pv91aetsD",
+	"oVFbk8rXXFgfzkFXLE5w1n48fXHvG+HUe9cCoD7Y2Psufjuq/DDpOQXDW9paHuClZrgOg5lJsqbcVdAm",
+	"oE4aWNYolX1wGhcUIucTtLpJ5tDmM5rx3OZNNy/YLIfTgsoUU1YMTLi58GMjtXd6VxY9gEK6FpZpMPpA",
+	"tlTUghACcBWL968nqvdfeNdE27iOIHi79RFbict8PvKwxZxA3Sc/9G5PQW/0XbVjgsNtdz1Ir0dldmPQ",
+	"30V1fkExD/AMMQByyo2FFItlA4TSiFLOKUznnfI6MkH5Dh6KXc7VbivTCgsHeScsU2VT1KMEXogI14cO",
+	"JzIM272NjmTvbRen4T2UaRE+1+u+hM6DJk4qMhexQSFXQDW9htE9EUMOuO4MLzGy+XjWWsAw4PR3Jml/",
+	"4PLS+LPpEOAyQIwfu27j8sV3YU6tKY/TOdOIpYAqjcvFnnjOJfg8U4ElwFUDC6TR56rBRP7V9hw5Hx8Q",
+	"h79GtP0CzGvDAA/blRfa4iTUyV/MwxUX+e48D8ixBsCB1/lAnjiX7we2Oq/0oCdz2Gk0ImqD+qT5bFhb",
+	"OPc7Ymodax85ho0xm7BojUxhb1IvKMMrAFDQh6GwVW+43QCFFaO0GEfcXAXqzItSG6SmD5vXpOwinhK1",
+	"jo6+/fbbtRmEHzcBA7VdJ9ep3u276d/OiHTTwsKlMzBBqKZv0APs8QR+zhoqggMWDwOguwZqP/iGifnw",
+	"cO8RU+vhAQKHErplX1Nw+WN49n4Lko4pjJEoWy8HR/DaerdmlM+1AdgqBjLO8oANR9U0LKPmNCUMjsQf",
+	"6TbgVAPUyblGDkaAgo70Cgi3oKUufI1+yyGHEQE2UycuoD2sTy0G7HIWTxjE2Ic17oZimDLZHEYBufMy",
+	"981MFGEj8eK1yh3FlI12qGWISfNmpYD6Q9lhr6VFF4lEEG9X1QXcj+fKo51Zt0MqTB5nde1ywHW6xhUR",
+	"SDlbHDSZZLpH2vjKCiybY1rmQJrsI0fcA/yt4LVk4qN9sMgOYLq20ud1jHewGNiKSUdrEv4mWsGifcxk",
+	"MrSyAWoyZJEwrCRjjQX6SOOTCTsSKApTTaiudA5Lfjt6rcqA1w7eZ/YO5F191ngabwUQT7HaCQfHsxH0",
+	"1gqsE2H7mY9bfDBwjUif6YZsuDPWU+b74pFyEUatOKJWaNAa2+6Np1ivY+tMcGSdXpDKDmtKx5dBEwsP",
+	"LoUGqtZPjKdYbHawtAAM8S7zH3NQru/zUeWvMAKmJdzzPR0USlF6b2WAsDg4vKDo9gf7gM8Pf+0XnWop",
+	"3YKSX5f5hK80qGB9XT3/zQyQE49ISar+ldYSeLS///2TYg9H1Yk6WBvXwZ+f5Ae2qfrG44fd4htjUUwY",
+	"6uHe9eptJKgG997+ejB+/PDDH/J+9pu5wYW7aMzyHAiNmrpftH3z62uExUQHJBX5I7INBQHHkSsdf5KM",
+	"Y0s2fSaznbN2+4qg60ptzsOv0E1WV1qNg6MMg/4xQBjXMuqOc3npiS8ZNO48oWRhuK9NQpCwSXjcLpQu",
+	"VUnpGkn+d6PcstF2nHAGRlJiuwONg/Tk/K1CO7AJ8lW0EqcFGS1cGseH5VYuZKPK1tTEolF9oeraTGoz",
+	"lXV+6Xtjy3d2eIS1y88QHH3W8pqVSnNISzIJ9vkLjsG2oegCXkq+qBMgvXjQ4wFkH+lyHKErawImI19H",
+	"pM3sTZaevhv7mJPGNlkWM7V5XWsD+/S4drZEbj6neH9lwkAoLpMMTTIITFcXpg5gjXuiYFtfLBzDX3ht",
+	"ha27RsPp0NqHJnSUdgKA1edBSaPAzdE/Ro/KhwcP9w/l2fTh2aH8+vHZt18ffFt+e/CP0Wg84r5CBO6k",
+	"0kmoM31lli75jveW9u7gcD+mTAIN++Mf20m+iw3BEv+Tudd+CtZ78Cj56GPrHj969OBxisOLT1lnGvDq",
+	"hCjoh988+vox4i2m5PVgf5+v3dbIH8XY6tCs/4IaBgU3xlu3Ozs8ePj1w28ePH74Df/c7hMaImF4dPRz",
+	"rEwnpyi6+rwLLnMx2h+NR3ZqkKoixN/Sxzz8pvcF7oTJbFnXo6PRv4xWozH9c5QrxRNIfN2aaoMIQCIT",
+	"1pGlO8iGiKgOlHLlbMD2Xefid4R9+KF15jaqb8hWfvQukzUKHhJx2hPU2gtovUMb/pD0xca2qeA2Q3K7",
+	"18e1puCPZ768pnc3RRhuNgukyCbCM3gqykdOzECGQHm0BmlJApSvQn4AYjTMZh2dfjsecF/Ub4ezZJ5g",
+	"PjOE8k7w0Q8JJ9qBWpNzPeQ9iGN6AU9/8Od/YxS/X+RLpRb4xb+CCwkXOUEoHgSX0j1bnWOSo7vuYrdP",
+	"Re4MjD2Doz1I12gceZtf7sgmIrEyU+qXQW4jaI9aukHQXko9G7NvgXNKS14pYJ8h72DMjriqhbtL6S0m",
+	"I0Ml0assj/IvAwNU/4YDea2aH+jt8PmpbyZOi+0v3UBEnAtQYJf9BD0omUlHdNskm3REkbYg0RUa1m7M",
+	"rXfGUy+o+yPVCiYJUs7X2xSVzbdKKFpiZhFsCteF9c/b6D3eR/kQMLqr1VKV45jrDWMoVS1XreSZYFg5",
+	"ZGPJXL73tTUeP+wz6my+llpKT6p+klHiulPPW20ewDl5cEg+t6m0Kls7tbhXjKm0CSoV3k+HT17PpCPv",
+	"/evtz2TUuff218Pxg4O8TWftnuoBn8DqDHhZsre7rimCnchlLLwltl754Z8tG+syBrIxeDMHbeZ1rshb",
+	"v+5O/aWGwgfSyDTBGlAaSwvhE7FMEtpLkE3G6g0ezyqZ9eGjR7l7cZMJi4adM2Gl934utItlpDGHYC61",
+	"h4yKxw2vx/XCcIzfQqrz0qHk1Ci0HPssChTIZpKqdmgPSseZj3sCuvfaNZdvQrBAfo7SIn0+JBKQWTr2",
+	"EVDvXPcax+1r+iV+qRbCeCafdZKrQv9k5Virr2uyXi7k9BJL8UIHCX0PFIoTbXB4X85co6fOXXIrOF9A",
+	"pMlIkvI//C7mvIL0jeGbg7MRWxpvf+/XW/K26tzb+rUWOWrg6zEWfDwYdZ2EjgtpvcI7uIe+2khvuiAo",
+	"Y6JxHwxr9FQJWcNBOb8QCmAd6CxRmfKpWax2HEOfgkjx9nTMipYgXXie2BmqgMyfgb2nssqQxzcrswhB",
+	"wllVzlzJphRFIpMUiFw+V9IuG1V2csTludkTa8tOreFyD51RV/zYNV6lrf8kuk9X7wnU012XtU1tH8LO",
+	"qRlHFpmysBSBLZyEfjUj3KS9moYUcC+T6IcsxaaAZ52MaThFFuP9jFZcF1sUcM0W41SCpw8QnlzMseVJ",
+	"kAAKL2zCWwzM0kJLYy0QhjKhUeBUoeuB+oqf9LH9b2rLf/GsMYtXvkn/5RtuGtYM3LZ/bmQ2Qm/qvVB+",
+	"oCylRRI46xkgO8dbUhTiFdwkbtwj4Ky13JeZesqyEV53WL9l7MvmjYPgRJDrdR1FyKRy0le27X86fvod",
+	"I9yDyxfqRe3JaT3RZh6Me36toO2Rn/V4JOt6wj20qkjgi8MXsSdoIsn6wtymi2rBl6MdHi/h6zf2V3ds",
+	"Iw/DDMdCcp/eQsbLywuGwX/0qgEdfY53wnxuNC4sFoe3EcsjZihrXyak1S4cI1XPbi0ig0m8U98jz13C",
+	"Sbmxhyo29fnCtG1FKTvHpWihk+GtFrJkTJNEabUxdG/gWYOl+069U/X6JoS7eECYbqnUYhsWHCJ+I7VP",
+	"L6q6bFRPYnzth7O+Y7H6a2WpvXwISG81zOfWVXOM926kU6n6KymX9UyBr7bd/oD59wt86QrgmWRJritd",
+	"9cF4+/sexrVTqc1NM+qVbs6yAUmxlzbmgjMhMQ7bJyf1lmS/9V1F8YHWZonRMDDstNzzhs3uUDw+lqQK",
+	"Ml1uqYgZT8Ht8CJsagdf+XDLbxJwuDbQzylMdleIsf66ajjlU2VZX+siloMBridAR2p7xeQ8aErHGOxx",
+	"jG/l5lSqhYKCErnU4dcxW4cDdDnUifEfyDjiqzkHPEE08YmCp8GBDEoLjDDogbJrcnv8ggMFZ6mcwIHZ",
+	"pMtqwb20zrC4wgBNxhjcE34e+D4Vz6FDTa0UIJ1dVaWa0Le24HvrDgqLjUdgL7rgwl+bp0uX4vD5MjKI",
+	"4vjXuy2J5ok0UmSWzhu6XHYt+SJns9S/0FMZ9nzZqI21qwbd8WvXMf4W0iv55sHqDUDq2bJUl4z3nPqT",
+	"JvIKl1ebyVz+0yD8P+PIoTLoP1i4A/0P5NbDKgMBB5i/hOfALWOXc2T+Z0u7StBXWRG3QSssJ2jYTb/A",
+	"p+GLpLrrhMFFF/XyvNKTpb5QYKlZoeI9N81qArbQXPHIt+Md8FaPRfLZS6dYHAEW+rk+B51xhwjTY4ht",
+	"QhmEC6W22kxgWzTVbBAvn2EOJM6SygFt8Pduqq4SaJPqHrfRknhGlKBoF2oKqwy3v9Eb4KzS8hCehHxd",
+	"iFGMUYdRuWqah37tSYjoFCMJCDXEXErlaC7wBKNeDdcFN0g/YZHwGYEo8B0xari+igOmqZdJVjsNF/Ho",
+	"lC5DMs5C+goeNsWsuA31NswKHhtQNZARv/3uxuMxDmH+nott4J62j31uFGqnOR/tkDoXu0mGNMScZDHM",
+	"kh6LeZ2t/EgTDWagpjLQsI4n1Znr93Njc6lXXqOVZ6Ots91fjkaCCy1NBqSdy+X9JcCrcOEgLcmFnCLz",
+	"+Xr/m8ePv328/+AbNklRIx7e1kNVPB6PGEyUIwbp9hs57+1Lww0+jH8dZQBnYwPhdevj3dsJJm+Th1uD",
+	"2af/CzZDH96AHyfdMfFnWnePVa1KEm5S5fpb36yfRTO9gCDovpn43j1Ubqv7MKfu59A9h93G/h91+o/L",
+	"AFf46OjRg8fffL3/7cHh/gd/Q7d3cT+3eYf733598Ohwp53Lr3wIzNxl2TlYYuPEH6azBv5SLmvVJDPn",
+	"OXzYADf84W0Mezr6ee2BQzRn92jCncCLkD1Htw9LfoOYIsQD/diHWbFzCKFsFDqm0Vx6hV5m73vmjClf",
+	"/8VZsfRWl2tCznn+5EeZZzmqIbWymz9Npa5/jl4BUBNG49FCNVxQir5CgZelh1Gp3t3/w6/+4v1w/9/8",
+	"ljf+BCB+2ocMutAsb50KJn0wStXGOi7dBSYjHONYnC3dumle/KeQS2cKjvbFXBjLy6oaUnG1wSaoNazv",
+	"5MvBTKUWVlGaCOjFWE6H3uToAw7+ZXeoZps3DJIwGnlCPql4qfkb9A0VhO8wgXcmlMJRiGmtJJXnEico",
+	"8MZ5ayMK5eR5EcHFAgpqx6wwXHm9JVhnypnjuieE+OlX8cyUqxtVDvHl1jcdUAh4fIMPdkS+eaV9uMvB",
+	"NukuvOc7zeZzdeJe4tk5XizqKmf+2bLGzCBwn2MMD2U7jaOphlaTKu3hKnubptFrdUd2XmSG9ZyEcvqb",
+	"FpvxOX/AZzt4nNfkUu3+kyY3s6unuEg3NYbG9q4b7doOkortvSbVYAPRvM7WrFAaUEy3mOm7EKUS6S86",
+	"6az4IzFEZjB18ae89f72VuuLcWPR+nDVUje92NlLNQ571EehAXhsbXf7KvSjpXu7NRpe9w/nOv+7rKtS",
+	"5lNJ7yiZZfjOzGSVJeyX+h0MO8EyS4CybwpID50uGzWJoQ2bCDyu3/HUZxNyC33AJdIp66BKg3+uFRQ4",
+	"FoTCzr6LxNktvTddl7HWLtW00sOl0zjgF9T9DYzZHiLRIzzmki/I4P5/T179IE5wCButfBnfgLU5Evj7",
+	"3REAmUsnV1WdKxJ47JOCSRaHp1CaYZKsWmF16+yTtmGbJ1gJ279WMZRl0z6DgPMKsRE3oYucppAMN8eq",
+	"DhZmnmaHRNYOV2exkxgL3vfAAzbzruNpHv22VeYLnbBhowLObQExVd1ALQoiY1dWLDleEHpf/IL0g4hU",
+	"LAoSawvyNnnQdF2ylubj372ZF/omYww3GAoCDozqimvwjJpKvkgbjV+/5OZbC+h5wY0KYm3w6uxY3Ko3",
+	"Gb5R0uY3etXFOuWNDoV28JZKH9rbaNTefK1KF9PY08z26JDBcW6m2ttIvIqt3SD5KjbiM5XaQ7r5lbj5",
+	"pjhNsMjhCQrGe90YZ86WM88LBSTsQiQ6PFbZkMZxEwkjb+wP5SMh9EyP4cN8aZ1QvyxlndRX1SG1pZPT",
+	"8scEp+Rt8vfe0b23v+6PDw6//vCn/7cHuGTT5UNRmRg0veES2hOvQDi4qqxiR5h/HJlSIytsQ5Ob5EYW",
+	"gd2uszVMYkvr2pWqO8dx671FAEKMvkbtIwwH0RFZI8koo1diDjwZ57EDdNBm7KBcBEhyC27RANtH+CdY",
+	"i1CcIBe7AxvQLBduk8onY4A9l+MQV7FkqK+DTloW43RRgAHHdnggsyTlZjNY1zVAgDvRJp4iMIsnLVb4",
+	"ja9RODCIJy3w2GOB3QzkOF/DeOsuWbsUc6VFgWMbWsE4r/c+paZ9/Ac85C05w+FXeXbcxzqzhzOrpktw",
+	"SKI47iMo5pUGPTTnaRf4K1orv7J0quEs+UCAcah9J+3FmZFN2XKt474gpUiLVyMP6MI5LFeBhoipzMtv",
+	"x1ocv34JIfNfWRAeoF+rpo1yoVf4fZf+qI7pek+MG+SgKvPgKSnZqKbbB6xxpWcmg4tlGQ0JBg37DCbi",
+	"RWPOGzm3nDypKZPDB5qXCmrj4uKD3VpqO24j+NCSYFVXhk/CWEx0gI+FehdwBeYKzEpWXFTWmWa1J55j",
+	"Ik6wXxuE+lnLk+a0aix/TglwFGNEsjHaaoy28AJmh3qfi5i6uhDLZMJ7/9D/0Ke8Y5UVVjXvVElk7ox4",
+	"8/zkFH969wBXguqRWL//VvwRxyGef/83xFO2IqEc+6ccORDLD8Rr+3eVFk4rVaLlfNqoUmlXyTq8w7UV",
+	"p0a7xtTCGkiIwyn9u3gOiiawaBwLR8RRaHrNuZgVHeWqoSpDxft7/LG8Bw9xouFs2SD3hq+CwQn9BNAA",
+	"vQcKyD0fXLcnTq7k+blqxI8vhb0wV74+A1qGK2eFXc7nEnY7Rsww2vW5clY83H+wB1OIB43x9TzkpH+K",
+	"9fhOPAeNUUcchTnT0Z6gkl8h1C6R13x0DvaG9z+IWRj+javZNKbh2A1YRHAJiOLXf4ymplT/GB2Jvb29",
+	"sfiHFyn5mw+FJ0bK5bQODG7jbvEvjs2hOQfax1l4ZG1r5orgrnjuoQihF2gkAXvCMixkI+cKJlgbc0kX",
+	"5ELVtfJCWLxQkSrgyvCOj6tYFI2kI9xVy8U2YOBowaiI57KjpPiJjN2FuMCiTLCxHqWZwhn//Py04PQ+",
+	"t2y0Kn2ZUbQjAfA31fwK5dRoNq2xIZamWrggFqiywhCrkFw8r2ibpGc+SeJ0pyRVMQ4riev+hnxwttKX",
+	"wNKaqqT8eXSO2zHLa8S0WqwOSUJqtD6OvfRNyyAK+LLgKOsIvspOsD1xonTpwWeDbRKDQS6ogELDCOr4",
+	"Li8ork41E9ogEaraKo71h3dKcrxBw9DkD0YravdI/Ds13SjpcMSd9pL68FTgjWn3Qk0vIyg9DQx2BVbd",
+	"OrUIskEbyaJNzDjUAGV/IL6vnqDv+OAxyFGelhN2leF6RFXhEcqS18Q+0IXPSTmBK83l+3vQcZHUxxHH",
+	"VIe2oSG1aOCYPFitXKF4lgqSsjB2GKz7HjwYnirgwiiCyRR+xk3lV8YMUsePhWIP2OtpcITYSDj/dY8B",
+	"O+69lg3MvmCDf+KEL6syhfEh0myUl4djkjcFSe+Jl2lhOKvIbAQTLd4o16zuHQODLgInDMJ6qNg3l82l",
+	"KqkY70oRli4VNGl5+IgrhyJF3H2bIOAZE+AyaB8e7T8QlbZOSUTRfbj/sJ3lHu6ewIYj/KOtasX6VN+Q",
+	"eQT+bM1YcGkLM62zDfOYenMZ+6aM5mRhBKgGfk6Dw7T9KkBB7m3dVy6TGBw5eYwmdLc3yGkJZbbSYgY3",
+	"E/MxnNR30sVqyAQdKsuSWeieeOohReFaI2bKvwXdd+UhCOBeIIYoHV8NMSJtHFN/4UIFHNeliz4vp3Rr",
+	"WC81miGIaWKHdOGMg5oPO4c3fymk+HdHgXv/TpTMsiH8QAGJ/773D43ROlOlLRpIOBjjeCGnF+re4d4+",
+	"qlaVq+Hb77zQR1UwQQDgWkR7+/SkWSgtF9XoaPRgb3/vAVlLLlD3uC+n6H07zxUTeUNbnMu3DPmDTED5",
+	"UoxVGlBD4ihWDbrSIVGTJG88oVauLMMIUavRhwCkXmmhMAYUtIDAHl+Wo6PRn5UjP+cbTtv09IhzPNzf",
+	"TypiwZ+J8Hr/n2zSjMaU7Skd1A3qGuuWFxz7Hqz7w/2DvvbCAO//qOXSXZim+pcq6aUH2196YZqzqiwV",
+	"IX2ymEkLgSuenu7ReOTkOdqrafSgmIIIXMqpC7FgHZl4dDR6VynOW1nkAjtR1U8RYDEJDXQqpkAPCRVc",
+	"QwIzUVCe1gLRUSL+V0IOJ+2MMG+0SiBT4bBGjNqAi+rHUVN6mpqHm8Cp92w/bON6TpdNo7SLI9bG/42X",
+	"V1lSiVy70k6+F6ppDArT5E5Q5GxFNKQfjgRZnYt16ny9XKNOvBuemHJ1F4TJoRYf2laKTpWwuzwZPrxm",
+	"0wGhTURzEZ+V/e1k/1Nj9PlHO1nwxrfb3yCzcNk5iW8I/6fDOwecSy/MjY6+ffjg64NvHubOJurV2CMw",
+	"8Ptp7npk5ms88inmdXNnd0gKrX56iIC86cQhGLSKQ+Q+KeMMaASpeNQBILg1hrrGJtY26Pb5xPrefDwW",
+	"sR6At4E4sN7G/xIGcSOq28gZymY1aZaasnlzVfufgtpr11DIAwKVR5UhFz16xrIZLtHYkyZNrj3mC99N",
+	"lYaAyJiB4sye+IGRzqug5MPlu2jMuwrGgNYzLVyzIl2+AFWGKxpQ1D1b8lDJCuBlNsCEJX6C9tF71qze",
+	"LPXHuqSpN0aG+jTXNA0hd/wwaINyWrHAiq4+7/P3cPsbPxj3wix19wCeXJgrsOXwbGtjvdzcc9RS4y/8",
+	"lhAmP7AsKzc6GmlQnEcbLvMtFwURp6EmrJypmAaMh/q8ke2bvl9tSwLvQzDlmKBabDixHbUNLe0BASaN",
+	"vYznG/W/UMHU22Uxy1AcU/usKoJBAQPlMfLe29AYhAZGEL5HdY+waqARfBmBGmaIJgjapNRCcdFE1ATw",
+	"GQARS30nNKQAE4f5gsBHgN1SUg3b4rGomGPoHLQv4yzRr7OiQr3iZLlQDdtMAAYqchPWg9FnRWup3jto",
+	"p0Y7r9Js1SXrxjvFOHhtzgNRKClwzXgUDHGUzdF1lHVzOsUxm2y/svwbwoPaTqWeH46/f87leqCdX5aq",
+	"WcWcoxg4k7KhNMAgReB89OgBVabbFK6/VsbHFxn0sDSMuUJRLX0Di/A/YSS3AHX1YZxnGXHp75NBczTg",
+	"SQJEhbSZO+PZKYFkWPYrrcgSG0B/0gJktIThetbeQk8VYisdK6hWjaAIQKJbNIh/vsy/xcu/Q4HxwgSP",
+	"HTvLrsvJB8vykSVT1l8PSz726FhoI0GHklWOZSzPoMmUSi1FRLR0LxLXItjQYkQylfjshUzjGB1fJw+3",
+	"fpwCsmoOc1hnTrRsf6bpbeFOyRmHySIHasH5hEy+zFHHf3pYzuGjxzsznFN0bXvrEbSO/mNZIZYzGIfR",
+	"US5t74h+2TicL5yntPZ1K1OBp1KmQhv5pTAGVqvOPRHfLUtA6/r0IhOSX1F0WF2zepMawQQDP8MqU+Gg",
+	"JLURqskJ6T04KNnAI3TMMLIaBRo+5oTOfxXBJ6ihULsLpkpIW5VFUArbBjpn73MSe0FhE63MrwIkjwg5",
+	"+E9TITJzYHM+oXLMZTXAtm9NwsASIESw7jOKBNcQdUuMeAPPWDULzaK7jUQ+wzX21ly5BP8JuZl66QPL",
+	"Y6SB0uxoZo3Xo9xTjHgX7wwXmlmrFFbWap1HkrG1wyXvQnfExqm3j264oYltMdp4mr5Sgah/M4rjjSw9",
+	"TzESYbwe7HArfCmqmN88+Oabx/vfDLAKxbM3TItMnu+4bRngm2LcUEUE9oaR22liy7pcgST1fTKOobIF",
+	"jyUoELh6fVe4B3e9NamiOwxcEj8Uj0yTG0mSsXwjrepLkjHW9niLnJGsaSpsEPMHCvOL+Ns0SH1HQTkt",
+	"Ev+4oovnD42pa7Bh9JuN2ftL+PHCtCwz3oPadQhnXbtc053r5TahYJejSDhr2pZjZ0RQ92P1yzZ7eWPq",
+	"+omcXn5Up+sbv2S/u12/qMuZrjmqZUXkOyh2YuP1ugyx/HDNZ/JEUEbtQ0AZe8Wf0osYVKQMAJQ4Mqyj",
+	"hmlEVDeGPGbYrpe8i5haQtmVtYL+o8SMtiJROY7zYnzv9hlNjQ9pOBYmUjdkBWZQlSoBx4DxapOMN+Nz",
+	"wcWJLsF1AWDLBQZLF27V9Zv6O8XWjrhA7QXBNfb2omQJ6Alt2EiMq01wNL13uweLGbVzsghq0rPdtRK9",
+	"bz8rVysR6+9coVkF4lwLpYpWuetfxVnOMe6N2bi1A/JxqG0Tmf02pbZcyN1t0MmOIht01q/MYZJM8HJN",
+	"peZw/mzkgceI8nx/i3E5Kf2YeWNLnY49H4webiWtMEg2iVYm/Qp4MpuP17XJTadkk1k4LsktmYZZjfvC",
+	"FbcO6NEWtY2dylFh+9zVtLzW1T3AdKI+grV46TbainF5M5ZiMpbSr2bG0goOGh9e6hBDk0j/H9c0nEiw",
+	"tbGM51cTRnCQZMk2HMXWvTRHSK7l9xSeQ/jBt9xMHmFtzCbdmeICtNIF5LW1sLsW97gLPXENBu1zDrz7",
+	"Yiy4NzTIUvmwGIR3q+f/OlZZNpP03+Kn8T5l/S+kpBzueysLpWbMgLuwSkYB85gNtsnHCzaEv/shfBSL",
+	"Reithxr9jJI6n6pqMDDHdpC6PvHdEUbqgfBvMf+iSx73f+W/Pmy13Ut/ZfAbETUOg5s259Hw7mwTqCJy",
+	"Q7IQQW6CRKMoNr0LTW6INPLFkw8yOH9vPyZdbiHL3646Y3SY5J0RNLC+fk73I4oxENBTm3NRMeG+Wij9",
+	"8pngCujBWuxtxehoNuFruMv6Qu6Oqfu7pCYP6tHL3TioMBtU8ZEYGWOR4KlOUEh+fgtqCGN1/Pz2w9uU",
+	"QKK8nGA74PYQd4bN7pAIRmGP3m6iiXGPnwGg0bj5h/vfehsjdEoyKt12/DW0SelZBOLKfslYY9oZI0yN",
+	"uDZKz0wz9QUqOj59lA9wB+9IIPxBXQUCGSYMPtxQ9BHMd5Tu/puS165DnU9D1n8kT19nHkluKGGmshn8",
+	"ae9HmPRNtn2/KV9ZwrTByBZvI98THXr24dA4zAI78mgkponSXZxFIHN+uM+u7ol389WdYITF5eq5u1PI",
+	"7d7Lu2v3eLszHbfN0L8Vw/J1SPkZB4mkpHwr5Hufnvk1b3k49RTmgQCYdqNxwEUSD3YCovU1+k75dZWo",
+	"Kzgmz7o38me8Ttap/ETRHf6GzvTnQOa3f0vA5HYxGDzcsJtXETnlf7WL51qXCq5b5L0U7nDDU7moJoCs",
+	"1SsCnyDSmk1w7hBgsU+gXVR/hdbuUqLlLnrEWZhMKs2+fPYFybIB5+wjC7IAwtWWY7cIq5aGBQ9TnmWv",
+	"9Iq7dYfiK7X/saNdsFc6GhsI8XeJOCcRtzDmAindhHnd/7UqO9JwVhj1tLjxmo7w1DzQnhsaoZ7vQAT1",
+	"dPP5S6A3lyh5hXfd+97UhmPNSF8Mf0TWaaAxLH6Rkws3MjqCYL3azux+XJTycyCwO4gtxDndgvgX+OHv",
+	"0t9NpL/rn5o1jjlQAWPnFCIa+ZMQxAauc9bW0faE3/B4AOnkYOibTDBRuXwdB9XCIxEjcNfTukFHQyIe",
+	"oqR9WYfzd83sc9bMbnJOCcJhQE6M0q6p2ugIcE456aVbSAid6+bcG0EsmiQ8wiJVHmqBvuJ3ZHHh4IyQ",
+	"9dvqOEbMEymrUqxUXyovzm3nKEJ4C4pPDItOCo8Tov7A5x04p93w5wlqc/jzsJrDn6b60IMfpxLaw9dm",
+	"5tQugV7DY8fu1DsKY39OpLctIIwp9IsI/3qjJIGg4ObAGU3ZBnw3jGfcV+8XptnOOoBHZFgHYSYz6zB1",
+	"GVnH2lF+jh39fpg/p8O828l7f0+X66dvUIGNcAxXmYpDWXMIE9sYvfoLhJD2sYPUqKB3zkJO9C9Lpacc",
+	"2akZ2FML7OSLONJ0QNqHGiaBZfC+gyld44i7i/tOccWorIHvzdJDLi3dhdIONts0GB7JeBvOh116lJVO",
+	"3LVHz4aNKtW0KiEU+wefACdC0TOslhCh0gKG2p54Jp08k1Z14Iig2EMFHXL1iCiCQFhzRVtMYNaNkjU5",
+	"c/bSsgT4WweITRsnYEmEDNVIqIpGKCpQeGcKx3GinlEE1Ed47kx5sGfWazyMkWWodqynoVcRXi5CYdN6",
+	"KstArP75krD24dmmOr9wcXRrrPRUWfcdTPaO7KTY9uknQHkLHfeHegKF+QgfRN5q0W2sgEDEupYj8CUw",
+	"glOiTiRnoh+grFsCeZsaWSs7VaNdEdwgS3S52JRai6UYhBT0pNeLW2UHjsRcOVlKJ8fA1C2WUnER0CLx",
+	"Y/yyVEtgLgHfAlaiVLVcJVgX8XzR49DplToTF1BYI9SJwIewdATliJBLyrIaw21xXi+c2ymgrNeqPG/n",
+	"hPBRWwexL1VdIVAaKjF4R/Ea+PwMLkBE9gwM/IJDj7qjqlcB8JnfmqEdI1bqjjD1WPf9fKnHQpJHGq46",
+	"rqsAT07l0iYFTJj3elzoM/Ry7Yk3lKfspTfFGZhpGR6fy1z0OWqeEDlsA37DgjyRJiigXXroTiAE2LIE",
+	"WV82CqsBjCPA16aqCwxYT2WfSzmHwg8ekTs7IXHvHqb78KtEA3QpYf/tgmW5JJoF9b1b0uRanudfzJWo",
+	"DfRqxJWsOD1JC1lSyRuRVPXy1C7OlLsCguOStVXE8+8ZK7ScH+jjfaxWRzGrDx5zsbrbCmE1U6fcParO",
+	"0mb/odLZWaUlDrVr+8qyfaKf34pTbDx6tP9gw/LtdmuGmszrS3ccy3zwCaRaRmJhrK2gOAZnlM3NXGk3",
+	"Fku7lHUNuNbIShIDKpbo6OabmiuNpVOlmC3rmvtIrig+r1sFVSj1sd0h90RujQ37yafIncFZ8vXqTd/5",
+	"4ArD/YbZTev+ROpTeD+H4hYlvpfPxiGzbCxevhayLBtl0T3UgBmwb2xUf31LzPkG1JXBHkRYKrj36mr2",
+	"+TsQkyCIGV0sOqG3J0BHwwQiLMYSFnWDLBSznPutqkC/14AYgnI3dEIEILyiQ2RurBMH+/vj/f19bDdv",
+	"FcWZDgEfwqF5qB+gkS1n4ca0n/Sq2ziKt3UielNYbwq3iB148DVp6Rb2yrFp+tJtGVU4nQqbw8+k1qqk",
+	"WYW3bzE7d8PK44rHEeEYjRaSB+NxznFEHE6eGxS/3je0AxYcfjvoT3iwtliKqTJVDBqDKeNBp7CBT5jV",
+	"dUZs4Rr8cJfU36wCeFyWpP3pJEWR2KPRKsaBowWnvWJgQqrDsQHFxqJwjNiQRtgLWGlNjY/xnhJV8FH9",
+	"qOvqUomCAqcmdOSw2FtSHhTrca/V4UfJxxfuDbgAPJZWCf/KClyYfnXoDnMunkj9sS0xT6TeknML+1z9",
+	"pktdPJE6U8XiRiLGUAR9EorJejHIrcvP+vIXpFAn1hRf7Re04sq6CRO2aWwRPLX8pJOuJ+H2CQ/oLumO",
+	"u+gjulD48xOmn63H4frVxbshLFJQgsJaXy8GlzgM8lZsu6eiJ1c0JBtVwCWJtoXUGsTpEI2aG1ANG3MZ",
+	"G6BZE47tt60ythW6BZYbuCCO7w4ZIbU/iBce3DJNbibJ32ro7lo8Ls93A3l7SzPTwGib6k/nZYub6mm4",
+	"sjOUG0upxjqkoeJ4Yrll7PhEACAoRiR86D84paz3VIHBOFFcyH8TK/GFA0m3APCj4h60lKDYpYV7y8q6",
+	"ZXOWvPuV9dbvvJ/nTo8UNf4pPD2x5zfsRs+fLnKy++V2yrrf5Ok6VZmbZIezFkv35E9azp/D5+7Xrbmh",
+	"ZHxL7h/Cx2EPW2VFIRdVIUwjikW9PK90gYqmF0PoCKF/JgEpJ2+OLEWtnFONhRMtKz0OQgsJIqJgkNVQ",
+	"pDkgg9BwS3Ly8sjMLKoY/sryXBmHwWdNSJdhIzQEjBVNNBLFtUhEoXQ54QaKiP4OB5y8RH1ZreEM7xb1",
+	"EmS0SR8UXp9BL15Jv8281LXUgO0nZRuCYb9oHY5ktO+h1896X5931KPvSNrLXLLbn5W7MyrY/6iSzt4X",
+	"BnC4I0fdEfDsTRrsnusqzyw9zlcQRCq3J/7WZZGNEotGQRgMsC+C322Bih2Jfy/QsjFlFSGRSbhSe1/u",
+	"yW1S410JJjTSTyOaDBH3f49+z9cFvaYQM1BhmKrGVTPY24G2keQF4uEYIHT63Qlh7WiCgYpV2/HMadfj",
+	"eHmadn+HZHgCx75p9dZDkumCoEXElJ+BRQRG3xraULdwireUvn+/UeBr7tcRj4Phi55kg1a6/RwZchx3",
+	"ntgzfo8Mt9LvZF2lqYDJ+xnQfuxpM030SGmtbeN6AtDYx5bWbnDk/Spfa5/bxk4MyoFd6T/SPlJ10Zhy",
+	"SSJ5eKudlbInnofTTDHrDGoToulY9bcuF/sKT3VhFZE9BKqBJ86lU1dyBTKgjDewNlHH0KUv5asNBnWp",
+	"0gepPvdBrknX8A6dGyJFFCUhamvpRCN1aebBbUoRtpVTc5Q+gYAuqjqEawR7g9T2ijBD1quqhwXfBj18",
+	"ocTLZyGJDzpFVy1X/Gvl84Tii+ORer+oTamCtTvnXLSXVbvMTQgm7zgRMVbpJf2ILsd2CPl4ZN0KiQrC",
+	"i+5WRo7rttFkAfFrCrFtEffWpajSBPYlyy8jLh0nHGaTmwbal+OpTBjAaWOWZ7WyAzg9O1r6cUVkgzVu",
+	"12tzwzkzsxmGQvrvoq4mg31NPFkJjn/zYZXwZ2UTb0Kw9OXyQmEET4NDaDfB+Zch7m00eQx5MOSSZAIA",
+	"/BKs17GMANc3KvY0LA5hfZ/WBxTDE/qGVC0mWyIQHj8cMKJjMVeuqaZYiMc0Dra60phCQhDQPtkBjFg0",
+	"3klV9hYehiYGh8oQxbyC9r+8aAhP7lsCInzB1t9mxXU8+BlXsF+c3XFEua37ZFm0/TJt6tPDzBOyikIN",
+	"+DlU+/Znq8KAM+8hkbOZmroQVm5pArMKa3uLsprNVKO0ExpBcMdpWg4rtSGEHHyAwScY4oXYKrqUNbex",
+	"zi6Pp+6VjtzyLqwE1Pox5/l9XCtB2vczo3vtBWbppuY3VPotaAy3vopRycgupCdiGEaGiNtcqHV+j7F6",
+	"gNTeju9M6+z0HejBKTVtu8XQEA/40aqaDSFHP4/CtQMj+mX0tsUofg2/DoHP7t69PkCxLSV5IckmMlJW",
+	"U8CndzcV+hF/jBvqmXISEmB7LCT4zJdkuZY85j7i3Dm0KHf7JER1H/1zg8xpnObddehVIQ9qRcIUl3Um",
+	"p5ov349vbaAytIHfhNS2S03OLO6WImkOPaSIQYutVUuW5TdbHtST81drjuBe7pvPV9wpgC5H563KMJu8",
+	"3m/Q74y8MXklhpp4K4+ZtRiuaTpcFlMO7XI6Vaq0PpzKv0xphPDzRaubjNdGhwKiN+fH2XwVSkoYC2lF",
+	"QZftpLVYBZdZ6Y8VpxY2p6xExe3h/rdb4/UHu7z9ggbLFyFEwS+tZf0tnrCENLbeG5uyXDaEddt2BVyz",
+	"4wn4gfULX2sdkLn0iimOwgrR6p4xutwe0b+9s7DEVu3RGyFrpXyhS7z2d0fjKqWIrbQ+xK+4/cK48tCR",
+	"25xOU7lwy1A+kG+7hZxeYt63rwW0kCvwmthxvElIJPBaPkU5PdgPJWtjHngtPSYXtd/ldgZwKeJBxGT0",
+	"6AhJSy9hsOPh/r4f35445syzB4fBpjCVGoEuYAFULAawdkZ/ggc+byXhNU2zTyjjVfBbiPVYZrLpQhp9",
+	"EV65nyjXcI0E70jQykQWxjjze5uDeiNtmoVCxfX06es0TB09aL4Enw/W/SEaqyzqttaIaaNKpSEt3+Z8",
+	"UethtW/AnyfPqrpyd4U2nXbxKUJsk/6r/uABH2CrYwDElwOSkjqlPBPWosGZSPal9rmjh0ed9JO4abZH",
+	"oBitRGOuEMMqvMZgSOCpfmqWGgNgrZONi0Uuw7NwhDGslp7g5E7peK+yMSpxeHdpeYm99NldwhNpxs5l",
+	"pcsxheeGZfiE4Sqb8GKuESjYJo/7v8JsP3CU9TB7v2TmF9ALkpQuGBkD51ghp42xVDcKCGPXDKAzJeDN",
+	"AMP1Ri2UxLIo0VbqFdc++76f6PrFnwHBhaW4NtpC6OqvFWlAm+qlhA2gNfFb/JUNUeHFlTqbwHdFD2Lv",
+	"51JNJcx7Fz/Hw42UhSBHlN35u06BOgWcn7GwzixAfZ0ydHYko1uMXuxjDZAMMeFkiEF22IiBpd6hvG4a",
+	"uGhshDPg7Aa7sk7NRVmVFBOEmEysfwTO0pF1xTH5dudyRcoFVWb17WtII51XkBhNB86rNdtqtj5TsvyO",
+	"J3n92GNkJB/GO7xB0cpfGHhtulhbHPBpKs1v2I6cTnPAmbyR8XjIQb0frcf5+9znTqUDhwt8LmHa9SqX",
+	"dPsQDpU2OtxmEH1H5Xb6Mow+7bG6o5svTuoE/aSfwMsfh4Biej8oZbK7GMrbzrv6X369cpbWjod3kNlu",
+	"zYtO7nNZ196BPugYN8o1q/5T/D16glq7zDZwhbGHawob+fPEcRtcEuMl/0nGOTRmAMyamaOTCcrGJB3s",
+	"yBconyjJ18cBePdSY8ycNIC65nfnYw9t5PUFeBY1Z8xotMJVcyXwOoR5zJYNatr+aThdlV4mIBPs6MVY",
+	"Op2rq/EG1vh3RvX5MCrZMJ2Uv0cn7QqseGLmndWcmmVdMiYsL6vP8ksDIMCHureWSOGa1adhjwyoOyT9",
+	"uwWWFAIY0kzviHkQkrQxMT3F+j52olbSUrV2MxMFOQEZajuG3hKzpGlhIGM3tWFq9KxqyIOCQ6+MHrfh",
+	"cisrHu0/wJYJ7DWazZC9GmRpOPTgL9Yhr5yyh9aRhgMLJPdIg1aTnJ3Zi2a0wrtyO96ZCa3PEG7n3/Cr",
+	"fefaCXZHs8yG7T0PCTl4u/iFhdtljZC+CKNzEGTaKNRpwgMmF233tW/V7rt9tJGdIlTyUnmN/XWqgm8v",
+	"vfpJ6fIziNLi+X/v97DnxoznX8mmrrrewM+bXllnHkitO0QQcpv3vdlnkMEKUTlidrtlKDJuqxineGW+",
+	"YbBKy5LQudU84f6hgtZ8I3n7Q/E7mf9vI/McNfWQ/m2Yi0oFtUomS8vm2z5pKsaLRByqJGTEQ2Cac0jC",
+	"qLSQNuZugSIG/4Z6ihXITLFaSRXv2FAst1X9IoXAQYfj6j9EQa9M0gkUKNwoXfYcMC/ZwBs/UiXxXU9X",
+	"6Cwqc+tU6aeGRvk0My8XfbjVYXNLoYa4A+vYOr8xc2tA1qGt6haMfxa/HQ4wuwsCT9oBSjQehZB9oIy5",
+	"k3g7yEkOACtLdzHp1PDB74iEQLnA2BAOUGc5fi41Fo+4UI3ibOrYqofN9/n5+RvHHwd7F+cBkypdoL+1",
+	"XEpM7EzUGrq4wtppgqxW5Zbj0+/f3IKdjee0ByD7zhCvMTiVYuhUDfqjD35jhB3SfS2TESR9usBEQ/YL",
+	"6ajhVdhrDmDdEz9l0+rp9JTjtEOqsELFpNm0Rr2y0plom9Arja/gjorYNg2ZGK/3wgGJ4h6eKQJDxijt",
+	"KuigGDQyU1fcIypXFBfFZjqOKiy0eu+Ske5BcSsHdVSIOPiuCYTZt2+Up5zundLLOZx6qeGxsCpwUGiG",
+	"o7fd7QSeAK/deyfxpCZ8BQ/RMTaVfPE0aTX5+pXv4ItLrk0msc2/hxvbA3v7RQhnyXVxw1vkhjDlaYwM",
+	"2pjQY+Ht5sgZ2NcG0OOyLFsRAfh7pSmqy6OKTkExL6xyqRA18VdUweWVCCHkP12zzFVVOi7LW5Wn7szU",
+	"7cf4mqd3o4CUIEvJsvyNAucel+VHkaKy8HRbtQ0TyX4z8H3wF6Voh0Grl5YhMIOVFHeWQncxwWmhGvxq",
+	"VstzFFOqpq2JtOLPwgmFO5MaTmF7tTkz5Spbuj1DoHcgjB2XySypgmO4wJF7UBqVLMuUJdAtvydewayu",
+	"KgurJZYaqs1paopr2T/su3iJh+xWeuwz4wQHQziBr/6mMWmOWWeB/GEzL8HF954Xba44kwaFGl9O83eX",
+	"fKsCfTjQmMeVMCo88rT0gdjvhHl17SeDo2qikM1XsnVqsY7yzThwjA4gUODqs6GkyMKJBaltRvmRzyzr",
+	"o40SgGS1UCV7wFoShpUzzM0hRxHVmpWXiiLDlQbXH/sGQ9lfFD0a5SocDCwMyH7KtSCIbREAPoLHC5UE",
+	"IPliQbg2WHXaAho5v4QRfeySxEByY1XivaNBtqbAjH1lloIrwiHHx2SMrZYh+yWIMhA5bD++xz6s0QYX",
+	"2g9JuAdROgmnmD85N01aOqeyxEBF2axEs9S/SXEquOAi86EDT2UzsXghGy4TCeOOdY4+PrZDcX3a3JbN",
+	"mtnyhbQX6H+GrZ2RXUo6UVRzaLxjt6XgXttXfv+ObVSnvqAsVfnszRPHX/NSzGhq343GwZ5An/Bk7WpA",
+	"eIG9PD35+2i89i3UVAeDwSeuagpr9SXVph+uxrNHRdZXcmW35FaBbWoeWO7aISI6H+ZibJZaUwILomtj",
+	"xXV6veU/32bAfcldfhT27zvroRE/fgb2/VQ5qes2nSos0p2os73GG1D90IQpnp78HURUOMzEdmCPfQVN",
+	"8efqyZ44gbugwuVzPoinNKSn6SlVi1Fz4q3YDh3YPXF8Zt4p8fih+L56wuhJCsryX0An0OBczU2zogjJ",
+	"cSw+gyBtFEykNAZR2lBnG2q9VP9SWLd5IRvFbZDVnlhI0J9xdEjKKAM6NHxyNhOWfcIJV9anuRI9eL0n",
+	"ZMjSJpF9C0QGhGVAyCctVNP4BCl6jMTHZqkDLg0U9AWcV13uidcGrFznHSsXvVmwgRkWhhDq0GHCRfxE",
+	"AXdYpc+pSIh16BkowLyNa4Y9Gh2GAcuAS7d+Tumw3PE1RkWEDRAKXsgycRjImiBPYzx+7obDX+mOyt1x",
+	"uPLJLec/Mx4u104ceOM9575gOZ5zQ+l3J9Ro+tUb30FP6WLYLiHrc9NU7mLu5c+YXKSxvorRKmggSI0c",
+	"bjw19XKuReElmAk0V4w5SLr9W8FmJMzaLeEckrizB7VkJJSSsXJlOxVauTQCN8EJUGzBXYnamEuBJSG5",
+	"qZ49CvPLOjKw99F4NC8fwe8Xkv57QP8cHj7kPx49pj8efMPfPDo4HI1HZ9NmtXADd5CI+jX3SJ++f/Yo",
+	"/H3yl+P074P0A40kfnz0OP1IowofaWz08QmP8EOO/mNatZW1Q7VisQyqILDDAErht2Ec3F6RTpjTWrDu",
+	"gVVRntUq9TVR830bBL9NFsZWDCqc2aRGzar38NNyRn9wJwMX/kTW7rVvAz6cLGfxwzPf1qYlMhssq1Gu",
+	"D/F6fLTLSLMya1HdE8c6cmXp/IvWMyOyjPVjMcVR5Zy60TrYA96LmM/+YNMdQXzdzDrYyXh4C76FehFz",
+	"y2Y1aZb6jiyXNxTMtyn9h3cm9W1SDGBxGRXpt6HHj0cPDx58jOD8dAWdMT4fFQZweBd7+aKqFd68duNo",
+	"4HrEm962xTTgrl5O66YGvJzvqHhtE7jn8v29MzxNj78+2P/mm8cP02/vUSVDOzoakWw62sXcQZOw939l",
+	"lNLeGLg2a6sQtmOqaop4S2q/BbHxIpbbSSozahRpKa4C3xivZTRpIxSBIa+XLMU+107klmoIL5+FQgj4",
+	"fA96QFXujh3wkTTNzYrmlwKSSrsHakzl9+2jxaadtiuNLrWN4xCNmisAJMb4HK8VIS02Sy0OHos5i1AB",
+	"tiOHhvo7WX6ZZOmrzi0ac94oS2LgndLoGhcOvnaYRD4qIPHHn624gAwIq20vF6y+j7NHhxVxUl87E14H",
+	"QBWIAuSqNkPCDVJlmuID4AEIC9i18n7L238SZv0FOJziYG8SPANr9nshuvVqDY7CxZVkDbYVe7Lm5R5k",
+	"xx4I7kJALFst1d4xPW55qRPfT6OkNdqOOV0c/bZouWzMYpHkOIwhbTwBbemCPVbOerBHGhrIV2y4/GNB",
+	"X+2BSbL4kw+/sa0auvhIUOzxK47DJ/NlQ1kKzgSYMzaYYd2rvJn9+bt8AZ2MGkpapuUBVHZ7EkDEk7yN",
+	"Gja8aKH7j1pAhzvH7agsBir09cvAWsPYEK5/H4hW2jNbe7B3b43N9U7PjcY5tbuUTt2Dl0fZaX9J0bpM",
+	"tz1iCh+mLyYil0+Sere5pk1/CiDUd5OV7g/SeUGqpJDiYrUw7kK5airrgIiB8FPAoEK+HCLd+cL9cOIa",
+	"szy/INli3JJNxlTETzTqqqnAqD0WjVnSH/ZCIoJripw8xoR87xj0ZQpaUKJ+FCF0jPoV0jk1X5CSCjwN",
+	"nDAnCzWtZishw1vNOB25acSZcRdZJzwbee9CvvgbtPgJsCdwVlrGrtdPh3VqYb8UTzdsUYAWlYFgrxDg",
+	"4Ux5+lFlcmxy6YT9Rfn5HGWARamo4iBfd6x70y3FAfcVYqBia0jPlA0EHjf6Dq9pr6gaLSyMVXrpvQqw",
+	"pfkr/M80yl0l7TtPduVx9RAhre2YnJK+gsmXluaaY28QG0CTqUnQuIUM74vKOtOstlIi0IlVWGN14dOb",
+	"gOCo3h7ndM9lc0lkib+T3WMsyoZyxWStGq7j6CsEOBOqSI9DZh+1izRL2iliFDXwBvLnWs5BOnYmoKUj",
+	"XWtRgg/xbBW89F/Bw2Z6mTW9/IVnvkVAxaBBLyzTbHlUvsZkRUq1/21gTdRZdb5slN25LOrDrVVR14Q9",
+	"hL30U8BlXJtAAatYBCz6IBIi8lVvfFdj5tcSBzvwIbrcPDhtrvqG4MwtDIDE9tYYMHaDFmMsfOJQARNu",
+	"pdV1BgqH5MIse/PpYJG7OkM1Bx/n4cHDrx9+8+Dxw6+xVAp9GbOXK+3UuWpyg/+emkiuCfadwzGlE9s3",
+	"nIWpSCjM+OoeQPXdOLz9/f3tAxtUzPQu7wV/pPukE16N380n0YDJXEtcBG7orxS/mFs1BF8te2CVfqOJ",
+	"9ZXi+7+dnoZa2+3IvaSs8kJpMvQY25eS/V0YwR0SV+ykh7ziTD6T4vzt9b1OXX64PNNtzSw9PnGXy44d",
+	"9C05/JgUgaa8rAVMpyeJ9pNtRjJU2ShxoepUr6BZXidU8tVM2Gq+rJ3Uyiyt94qSGGY0JeyPA4YAfOPB",
+	"3jn7CtPiSSFg1Zaz0gPIgBXnyiHsZECBxJjKAiYFOfE+mvHC1CUlzuJPRSsQEwDqQTOBX/ASLd9V1jSr",
+	"I1E5sWjYGqWNnwL1TTDUTl6iAu8wZYa9FV6ZMWf/RMuqZHVmqcfwggrrPqaoM/jIz45TZCFO3H05u/c9",
+	"ZNQXHs8Piy+GRsByqtUVDHaupOZC/BgfhUqYu6gouapgwYHbQbRxyh2srKgNGHALiPG5ghlNXY0Y7asC",
+	"xAwbIRYK+jY19v5ziVULkMBXhHJgBeQnTWmS1sS+KUB1JiFVDjYbG/bFVKdKnCl3pbgEBe79V9QKlAgK",
+	"hd8xgNQH2u7vi/AADodcXrTjfrHoQJRs5X64/5DWwIeCxTXOlGuRlwqOwejO6ndh68OTF2+NffWWzZB1",
+	"Datsaka3IF3lo8f13NpEt5T29QcfeB+QrzVzhVHeyiceT6VmZE04v7obJQMkIiS2sxPvDFcZgwJvClo5",
+	"NeKsUfIybAh5ktDRK+cRTQSONWYCLplHvHxGtk5CO8Puihw6Lh4UJvTd7CrQZkS4X1/fAiBvWIvxam+2",
+	"2H75MfCTcO2uEG0Yp1z+L6Bs4O7ij3j3TeDv4k/hwkNuSTeavyWtWOro0+1AxRI/vQax90AEhGFiICcJ",
+	"STa5L5B2QdMWJ0sywcMtF2BtwjlF4scTHA6IreBGqSh+GA9uDHvFmJiS+yvTnHi3BnydFS9oHffEMd60",
+	"EpBex5n01dxJ0+rqpufsjkIEiKS0upL1x7biD7iQrKvq+n/ftYSi2do5BJFv0ync7gVoXULnld50+zzX",
+	"Yc3PK52WeEEi/MoKZy4RIAqs2/BpzPivJB5bxnVsWISFuIGS3rHjFojznjhx0i0JOjk56ty5WToPhsZ1",
+	"qHylyZ/gjD6RtpoK2GilHe8MRWWGQ7gtLvM7c/5q6UbDr5PzitpUurz+ZdJWzsy5MEvX2ljYoH60SN7A",
+	"WI69s9V6NQj1F0kiCZBqb3Fa5ZA2WjiTtWHTcO+UW5xXuv/gYDTYywBB7AscEI0y1NJ02TRKExA44XPA",
+	"lVDPfIJdXc0UhR3cwo56s5bvtOYFyuzv2lZuS/7Wq34t3G+u5LmjX0NjolNxzIPF9T8ST5RsACPGkPJV",
+	"SntxZmRTBksN+zxoDTk3IEaY8s09TtF3zi2Q8Tp0D3tZsmfv5V25p59G6v34d9sGasW1qmzEXP2MDcGH",
+	"A+y6p8Z8jzQJB0BNl03lVqOjn992GVylN/M3f0R2PxHaaJVzbmM79+fKXZgNkNGnqq6tkMzYEQDvKmZb",
+	"GbBUCFvp81oJW53re0bTwcCAWZafuUCAk1PXaxuG5r/nsdw17fl+ekjwCnMcMeQk0t/OQch9e+0tje1e",
+	"BjK/zM4me2mqctofAXRC9UoJ2ibhdSTFz2ofLvj6r0+f0x6eQe4gSppkFoJnCi7g8K46l45cw8WyqYvO",
+	"rnMSaVk1aPOrMIO3CFx0D4a653+fxAaIzNAqdqbErNIYBYQDqzQmcc8rvXSKxSS96qm7ipN9VZXTO797",
+	"oRPsLUdOPyF+rb9mXFzTvet5knbiOOPRo/2PluGVnvelbqjacY2pFfPKRnfS3sbTgQsZuA2S46uF0i+f",
+	"iachfXIDk4zS/e0ySaDW+0SMG+pnvw/hEsl6fGWzpw0LwNIsUYTYE/7y+8pyaAziDDTzSrMSbmoV0HKv",
+	"LgwsdKWFNmIuMQwZ3/KYdQ/Wj8QLHH/7TNy+XAHtU0+/ixUfy7/8W+cKRE/XZwu3LzuF6h19YlPMvZnK",
+	"hVtylM56wSa051Fmd2Nd8KmRHvFgP4T6xAz/WlpHgVyg/HPk2RmmYEYfFHca/UKP9mOfFHIC7eJdTskJ",
+	"1DQmJxzs7/8HfmavomyUj7ZFn+G8shaSy8UxN37wOOCbewhsmKgqoXujp5n7+Sd44PtYA6Vj+lPv5XyB",
+	"OwDBrO7+v/XFNmG3m+3kMeD/4f63j8dbDOe3GQZfqumdB9P8RCs9tKKIp4ySzcGshVvTZKGMfltodbhW",
+	"rWrN5DWi8PVAS3dQlAR+BMe6TXgIsodhpXo81gN6sL3bl2Iv98QLlCViBmxlRWmuNAjINTmfKbagcsHJ",
+	"g+ce3nEKT7d8J6saGHOn0KWsrRH2AvIGrkiSvVABxS8MCLv2cBpAxX1K3g844zs8DNRBzxEgdtwON0nN",
+	"sgS+GWt5mSv9qaNRNC/YzhFB+OL9X+GfD/cxsHeTOZuyt4nW8OFW6UDeX4IyDLmjhDgqTjwxxOgej8k0",
+	"N++AzTi5YiNa1aDZsQfz7cSZxbOGapbCPu7sDzKzSV/s4sMNWeOdie39ZovqmwVtLkF6a1riQZSVlsrr",
+	"R4LjYHKzsLym0FEgF10iQVAWZGAhzkRBwzs80pIADXPBaj5XZSWdqqFGErru8emCuVOa5L0n1ooKcJVf",
+	"LNibdCasamBIPMj/EFYpUcxMM1UTXCrsJBMegHT6kYgUB8KxDLJxH9tB/xHrUuNEr0uZea53HzezX2f/",
+	"DoDJimSvx+Js6ejew29tmrzQvAOSpoqlPxgmGxR5k+x6HWuTthD1vScBXmf53kcasMiuQzhcpsjXC5jI",
+	"73R3x3QXAiI28YlbIM5ayXcbyPI4QKdGFMsz3hIPLhkC/FKhj9gd3bxnK4HUT/QIptJAj5S6wyIwve98",
+	"PIEsIyA5RqIixy4re5kL3oCuPuZt3QKylF4G/o1SJi2vJ81gKmAFoI8MUVW5hzSywQUeox3ahOnj0H1h",
+	"fsbF6afVpxE2xL8c42jNQlHAgcY/0REQiiF67683AyFd5YgMR+AD+69PaeMhj/o57ECYcdo04d8uOVpv",
+	"no97cWNO2CU468xik5GdcFP9jZtcrwtvRQ/7QSSHmgoVZQv3bz/aE8jJXwap+VSb37C+cquU5jNYt5pc",
+	"FBZK58cjuwJL4TjkEcIVapoKwRDwkSu+htFYQ5ZV/IpRU0BVnjbKkTl1Lu1lvkg9WnPViR/rLV6rtwkW",
+	"RqMswzB7U/l80jAjCZqmjAVzW3xfNIqTHr4UcLFgpfGzJGPiLupLarIx71TTVGwS7LPUkEQQ0PUx4xoT",
+	"SanvS7XC8CIIH2z9zGOj1O22dae9CwCNSUFLSr+rGqPnSjOgOuA1WR+8FI4BpL94Y9CfISlJVSg3F5dq",
+	"RQDj1CmVx5Ge/f7TlwLi88EsPY5kvD5Hy0ZGDEfIHJ4ftVXuFS/jkITxUHVIrXqxfNRqNDzqfrypF1qH",
+	"vo7o15v0xdKi8ZVpec1wo69Ug3QawZNIi80kyNNrfcNk6t6hLu1TX6yRZpiEnFvSq0KwSKSJs8Zcoiec",
+	"Yhf7C5dM1WY85bvkgp7SkOz6OGCWgFE/+z3BeYVntkSYIV4miqBI2OerwBWvgQyaomI05ioisVyqFeMK",
+	"lWoc0xmIk9KBQXgZ4m7e15oyJBrosEsdLoo4j49AkQPu4+gGSdfiU/s7wk0amZbHGZbOr/1w6kiKz4Ln",
+	"LxMSp9g0vYQzbGEtAogI8SD81cwC6ElS2W5PPEdBkagGJT/TpFjyFfNUcodU2sfYU3YNdQbOd0Ewz+SD",
+	"yl3Im6/OcVphxCcqieIn2WhCa1ayVI0F3H/24kkecyiSiXS+J/6qfHGHMxUCLYoQ8FwIWZYhJRcWBlWQ",
+	"TgJ7GoZAQQ2IRu/r/lH5HHxZNa6aob8wo4fRtdE+NncQreTbp+4+dshSp/ty27lFNhMJ6fcbJMoXcYmu",
+	"wSgSaxgf9EFIS3CnLFTjJZvIRXM3wGt8CLJ57vYSaPXTF5bF3OwzQcDww0mhRa6jQnE73pJUG1mqcgPu",
+	"cst8nvDpJM+HPNiOA6AslaaylHqZt8DjzrGKxqwSbU9V8GaOffgFO8PD7/80lbahiA+/PJNVbdNgZ1bP",
+	"msY0XPK0VTbUO58SnyrdMrHN0AUt2FdBEE8vF4q1M7OkX23wDwELa1OdRhxHUV66brBfuGYYPQLfh4C1",
+	"HIY0ke93tHU76HAd7aoNtI7/7Ay1fvvXTWtyH/muSfs+Rhrtv258zTCSaChaOVbr+63dOh8jEDY5zKrE",
+	"0+xEraSlhDtmwp2sR1kK04ilhuMS9Wejs0xy5xsu2NsTs2ifmOxChajUqEA4Jd4vZWwimqAVisRHpKGJ",
+	"rOuCDavYBKeLeP5jdpaIf1iTeal8U6+QDAMiMJiEaSecHnqZKgw2sRz8lZdJ+YLttdAO4VExvlXNf3k/",
+	"OWuq8lxN5r849yUwMD/3XYTmHofG75LtdsnWzLs25mAsHCQi9Z99p+wGz27U4zB3FVNVsmJDMKC09fdU",
+	"AkJzyjnYhysui4mFWlqtgXmvYsBcKeayVPeWCw664Fqb6kxcGHMpYMBcsh0lijACiS5BUcDMihaX8Nq5",
+	"l4+oW6zcJhjNhgTGrgDGZeU5VoemPEZ8qaXlUCGqMIoLgOagPY4io2S54kxaNVGwVwU9uiHf/lR5VeFW",
+	"OAvQ+2Rxbn+pf6uM5bYlJNiAN3hn9Np08deu9vS/nFnBsgmZsgbP2ME3ZF1i79+Nb2WybxjnvZ9znV6o",
+	"FkK9x7ZjO9dxRBEHvvE3cyIOhGnEYSLzJti6KfxNBJRFqJ25XNGJ/gYqE6OQcQB/wTpY4a6qqRIFXOt7",
+	"c/l+spDTS+UmWOKDcBdIWZqbJmM0eE2z5MyOu8Nb8x187NPmIf63pKxwuVN++DeZl8JLEdHt+5JQOkWp",
+	"oB600mVvDiziecUYsFhs8JsH33zzeP+bvlqDbVLNouX4DfGWF/p4/8wrEPlz6ffciuVCOCMOxvv7SWJa",
+	"pSlAYIyAHNzmhH8u0I5ApnC98i9RFiyBb5hGmKWzFZURB20CgXhg/cZCe2CTQEkJyBU6hXyLF9IGyEav",
+	"PFjDRVgLtLsUMFR4qffUPsGFuOszaz/RoaX70W65IPNRH363f9Mn2WOezmOG45d1oJlu7ZCzLMXUzOdS",
+	"lx6RNWauNWpRrzinypf5WoQXQVDHJyZ4Sos2pgPUXEbX0iP/Jua2S/HG38e4lNjnU9M0qib7wDPp5PpI",
+	"aumcV1UoE45EAe7jQasPTUEseO4XSxj7Ule/LBE9EutrEX7PChSGcZT+uQmGvfOKzkJajHsFnkazhaMI",
+	"QhFjXvDqBbQ/yvUtwIVhlq7AUYTV8zKDmc3qSvN4K8fJfrPEzIynL1u2/0Tp8k2ooXZHLMp38JE5FBTT",
+	"X/UzJtj0z53x3LU98gfTKlhCWels38ODKP5YaDPhZ85UY4s/BdQqT6wEGUqJVZgNw/R5IQM+dYkF0RGg",
+	"4OFHmhfxGxiDbBoaAh0CmhL+DGifp/G0BhG+Wep0hntrlQzRacO/UnynrGI5Pmz7c+Tzu+Qok+M06bqb",
+	"tNwohzkom4IUn+H3/gKg5zvpJkhyQnLO9RrkYaQ8tAtq4+B/1azKx8xCd2/8wLZYTY6ZxNHGlCZ+7300",
+	"iIG3d8r+aBloUXp1q1iGhDYxLWKJaPN4LM6U2P8iajHRbNeJ7TrHcVPyazYigKKA0E56IYnqsTTn2mgA",
+	"mh4dn2i4DF5RNjNWLosd2U/X+UI7i2o6lFa5/uVN8TA+BsoFeqDKlqWi12Dwm7HHZSEzu1SVIFjc5PK5",
+	"Jq5F607YjoqTBs8AlGAah4hTANsc/CBUBL15GExrHjQXbgtxtrQ+LsEaUTkPPWMvTANmeYjZPL+g+u5J",
+	"LT5YB+gFu4s48XJ9YbniJUPsklCtyqREx1TFWL/QA5/mtHDDQubRPSsbTnc/Ek7+9vL3pl3CNYoA4dqa",
+	"xt7/P/fReQ/R9rBIP775biygKqcSxf8p8Mn/5/AJuyX+zX/xoNh6+WVqT43+bTT+lOg6XGR2vU4YJYey",
+	"ekYShGuWGoFJyIVV2eQGPFtBAKLYD3oTdIf3iW+ib3VI3sJn8ksEHPZxWqDr8TcPHzx6+OhRUqVrP1Ol",
+	"62NICNsQgxafMStdDyNblzOTAt5+Hz8ZgwQfxCCkH3wy5Ecx0A95LI1Vofq0r5qYiYt4ikBdLDjDIqlS",
+	"QGpRGsCT5UQ4xruku2WtoKP+TAksJfz5lINqeEU8ydAKXaf4k58eQzaS69frPDFODncnJqp2MFA60Exc",
+	"ioHRu2GtuPUlF2lJomGWmi44wn7y6Qw4v0yQS6OkUzDZO7INQdNQs/lj1/jBKW0gvpTZ3VqHW8LCEpQa",
+	"9mIEQwve43OlXaIpmPmiqtXel2ELJ0LC5J5a7XSOAs/cEqCyFt0Ba4ce2mxYxR3T9OmnsHZyv0MCFn6n",
+	"781M/81SC5kMC7UMi9E0otKLVgGKhIaHVhbJxDEwjTeVrPuJ/A1yby2W2kowaMJLHksoCDvoPqDKfO36",
+	"nPCDRWWKk4Q618jUzP2dU6BAXdBcLdlE54zjCZ29ePPqezGt5dIqtJ6Rl8JXJgLjRrfaj3CGkEDRSEqg",
+	"LRE19BuBM7doePVAoVS3pEBwymIcZCK6wyptnZKlnz1lF/lhN2pqmjKVAA1HWCxUU5kyNTx2pkPLFKYi",
+	"sEW25CjZTC+w2tJFa2W0EbIsU7yxeDFjPivczktdK8tVuV2j5FxMQRaz3QFk+FWzumt2hWT3KfgVdLyZ",
+	"YfFCBwyFQAYUR4gbUBr9+5V9y1f2abPi+xrOWI01Rhs5m5G93Oj1Q7aZJ3aUpp3Y4vYagG8I+S+ljwsZ",
+	"E3mwBn9JehBCW1Hs1jE9iVHrMqNCJdUNvW38jw/3v/1Tr+OBjungUE0SNW8xGHNImDUdHmn9lH6zWG44",
+	"vevInD3G/TZr9/WTErBsjAdqWRuIeeWN+Z8Vrex/bNXqizCyX4t2sgmGw/nTpVrsxpl8yksPZ3q9/Kik",
+	"tsDYGnjx//fz8b3/lvf+tX/v28nb5O+9o3tvf90fHxx+/eEPo/HHCirfzdKw/7ul4dOKLR8xs4ZME6bB",
+	"qA05vaGVgrNpwG48q+p6k8wSkT390xTBFfZBFJQjWCS1GSpnxcLYinCRPHhTdHmBfj+HMJzIcSo3QBZa",
+	"t/0hEPgTP48vQqrh+pVry4pBwhhY/2XcPbT2QoYZ4PmcmeZcUZJo8FViZc3bF27AoPzQG5STpdUqK8t8",
+	"flRye/w0zK2Hmfot2vvCggdYZg1nBGMHriPubCwwZ0IoHTT9lUVzzmXBuXnWm2+yBhvJ1hoPkuPfQc51",
+	"WS0WwOYwMbExV0CzzNkSb7ycNsZiVHIj7YW/5GpjuQMKLu4RzhaNKZdTVZIU1tKAfSQajPtcw0YiLz5b",
+	"BQQ1aImGz/ELLl2FaaMI4VakJCQWYACyITcZluornpbPDYJxaqrGOlsCY4CrgXAh0uOawv9s8BX5Z8vK",
+	"gtupHPM5b28TwQjS7cEBEh0OO+bs9LyFC+6sjRYupJbPgoncvuDpp/UaiWGY+Hn40blXBtz9f3kSI7kA",
+	"vP1rR2NXEyLqN4qMvEvDCv/QszcJCMg6+094DHeZKUQxF9TTJr8/v/A5ef5tWJ7dtAE/9+2myx727Gmv",
+	"IYi2qqSNXHqAderAu/fjN9BEr9mgz3BJW7ML56XOPrqYz3P832S+tH5vbizjp+ykVLNKV3S7z0Iv45gU",
+	"dUWYgTaAJFA8EnyK5Mhi09L2xix/fpR1R3xtM0/7sqye1yK5rN0zObNQ0MZ2Ap5aZZ7WWGDlRC0BLlLG",
+	"QNzVwtdl63LFMXHNjK0UaZ3ZJlV6GxITxWEkvNlZw+rHJu7P1bjaOgifwsq6+0n8344nlLF6bjr1Me3s",
+	"4cG3Dx/sP9wm/ii3XGyVawmC1teF4zIeY/b1K1T63YVaoW2zNMKacDinjSqVdhAzkr92sP+7zELBDvox",
+	"WpeLTyS1evsOraoPTFHhHq8asWiMo3op10HWBMvABBhLv97ii0LYtZoIiK5A1TNmphFny6rGLKiZaeY9",
+	"0cgnlb48xe7ucjtDJz1bihP+1OCoOAhYRtiDa+gk+NYgZROevIGqOU6d4FyyVscKsXvi1GB5SAzS5EJC",
+	"0Cf5oYywSlGpMSVLUSvnVGPHKGYyBiAwCoNVfRoWRH2H4rLSJduv+gnqzolpo5oLA/islNydyWlTeHsL",
+	"xw+hUlRJtRSJGyBOXIq1FsLeP25cO2zTHQXVQdOfIq4dp7SB6n6TQCshuNzShl6DKW4JLn9KDCeU6GfW",
+	"N/Zw9tKKmWzgn4Wxtjqrg44CnokpBipCJfymcs4XBYUPin1qAGRUAH0XFDIqHYEtC+VLnBFzpKoSHlkQ",
+	"zxdoVZrGVfXEun82dH7L1/U1Yt0/28Q1hsxjj08saLcLOWfCJ4m4t9sg/0aes8ZccQU9Kkrbvmw9nuZi",
+	"2Zyrgl0+8BiNO6i4wKehRw42xxq2YrOVM1o1vRDgbZrQ8LUsmkT0wxVz5I4f25oJs/tfZcvclUP3WDKH",
+	"lNoBLfCzIoL9j33NfynWxt2JImtrTJmYj6Tk+goNMqMEG1irqyCnUskCIKiAqIUPg2/UX7kx+Aohy8fe",
+	"2Q1t/fjmO3a2U1NwqG8ncPNj0u/nalv8lCLGlypKf2I74vXEcLe53GWKJAUPf2Vjon+jFqbpOhVeOuur",
+	"nI/x5HJ4EKN2kUEMvqfqJlTofBy+1eq98w3XlSVkPSpumSvIfw63jVO7nVanemsrbjuuCdjG4aNrwEz1",
+	"hVHShNdlkt8YhA7tGBKrSyPeTirXR6xbwZ/aBjTn8c0wQ01miTVFnkmR9/hmAiuWU3aP3gjAmBkk1aqh",
+	"pnzFNe6jslhHSJUpLD+eiGjbQytxiCcNkLigTYpjxt8UUtsr1dgAcHd1YepgGOyzsrntGDavAKmS1gpn",
+	"5Wsm9x0L/LGFr7KZhTuFxa9ytUhP1XuedzAueSzOsajOtYGjI6bS9g7ml9GmA7k73E0EsRmIi3O3ImZP",
+	"zbBXjNdEZmj3+YL35sycrhW41TrsW1BcWh4QjG4caEmnZ29kS4eHsbaEbyzylRAvC+ZVbZKwDhRF8Xk4",
+	"rVaJCzPnivchtYPWrQQ+AVecKhEEaqnlO1nVYJDts6DzAgzHV9wKVeXUfFHsiVe+YjEP3VHZ9KlpSipJ",
+	"bHwtTQ/CNWZTQYNmBaN7jysGo8JZ/EzhGmlRN/oNaNl7PAdfwgEMdBOOIH+z2yHc6H0gwvE0c5fIOmi/",
+	"IppGXKVaLmzyzSwWisExJZQqGyUO9vfjjg4LSMGHk4PNOT8YTY6B7/WKg8dVBKKsEGHfNHi/nymlhSzN",
+	"wqnyP4QJqPfd2haP9h/0uk2w77syKGPjn8R1QtPaePR+4+4Tv7E9h7Nfd6PnBtiZU8rtJNb7pIcN8VuV",
+	"25x+HyizcyttEadoSBMYfAZC0OudoZZ+esUmDMc6s7DMdip9Pu7k7MVSB/nbCZ6cJMHlGQRBZosDCts/",
+	"3Mgaf4vK3S2Zp2mBvAkgE+s/5EgMzLB7tP+AiT7KO1/ZRExrl07NG7hvgeLvXqYZxFS/FGP1FiY5XILJ",
+	"wgSs5cFFQ3a0OK+Eej9VqgyWbAIpAsEA/4qFIeaVc+vW60SCuCU7dQ8ZbrB98danReoWtdTuVq3X997+",
+	"ejB+/DBjroa9OTf3+Esa/w94HO7Mjr2jZLP/u2TzqazZ4SJIzNoUjeZv/hsLSffV+4Vp3FYTAuguaBkE",
+	"Y1Qbz3YNmngsTF0q6wgMbcx1tdBU6FPG4erX6goeChoQjUScqXOpQ71L/pISSwneraUikC5xvgSDuail",
+	"dYIq0FTvfLnzCKaWRBEAd6mskGeowIL8JF0bSmcqbVKPN9yKxOFEo+amZfWIlfl4xFRzRHqkunmYEW8p",
+	"/F4b62IbDivqyLkEHkdI5PD8hZKlakTxX/doh+99Z6wrAqw/ztnMZjbxGs4rawOs3tr7f5YLG9/HPRKH",
+	"+9wGJghTtYVkMlB4oUYvZKjIYBXwWNb+0ZWRiW97jq/fkjg87HFSend4AWH9dngeQ012eJ7WNSPQF8A9",
+	"64JpFY5GQSv1vS8ut1ANkvOeKKb2XZFStamXc21FQa0XYyrNhP+ydb4gk/qkKuEDn01GWVd6akA5KHxl",
+	"jcqKwqn3jqJpsDjs44cFV709q7RsVv5474losZbCLholS3uhlGMgPERORPODaebLWvoKWTXXmZALY11j",
+	"Fhe9BjJ4Ubq87jHCRRuNR0ov58D2/OepfQesb/12hQfvvZMNNJ4wyhfYyf89efXDd6Nx67unJ38fvd3V",
+	"xGamTrl7tOXtG5FnczSiZcw4rLPX4ayqf6/iSlqRuaJy8y10UUoW3CgED8JQl/WVXNmbliXK3aw7V55A",
+	"tC02A5IWTxfeoWAUUJg0gX/CQTJchgK+jXx5c0kKiR21y1LAG/OFW22rT/HUaFfpJReoLcj5U4SbFcPt",
+	"yMwYmSAH5hXgxC7oxuVqtYbbDbs4pqJ0BbPNyvMqeJWZKNWG8KhDUIROOVFAOaiCbvga6nBLJwpCH/Kv",
+	"7Ynvg8SCLgisarcSlXaqeScJdAB6ZzgihM0Nhn3YlsQcykixB49DbXDYFdr6YCKlQUUE2RfLBlfGaGVj",
+	"iS4SjB757Q1SigaeiXp5geZcLAG+0QXSX6vjf/kl+xOauZ0RU6ZequN6cvrm+fH3k5fPjl69eHHy/LSI",
+	"viCg5UhjXk9EMStWYWERdtGYqQKygSgPTixdNGqqSqWnimocxCsadlcrVdrEbV5IOy1ysiEayL1BHcM9",
+	"SAvw2aAVgsv4Ui74SofqqcMzdV6RC7DpvXD9bPs8Ugf7hw+zjuSOQANzaRW4ZD3ArxvrA3is4dXCGw6U",
+	"dX1jw2XqkQWknSaSAH2CdncSBF7hGF/A0IIg8IO6Ct+9vROX+W+xQszanP5irhBhmzC3menFHOrUX6qN",
+	"VhhRwrwQD1T+sPRMCzrIz2c/mcuAOXwWpcVaTP0LrIbzcUXEvwEp3I18eM0aO7k6lR35ENMXNmDso4mB",
+	"LS+peEfhGmxxkJoV95YPyF92BHyGtlx//ZBks6REXP9uxpbanKtbM+rflRETR/lprJjYdbml6p8VV6pR",
+	"bCz6jQYwvulYwtiQv+XkDYangl+sqjHxB9shuh+9zZ0oi/J4fzZ49a7y5j2GxMPC2eqXpayDMmDX63RP",
+	"zVK7seCLYyz4NsHnJBRVpyg0TCv2zcRQRnR1cEAHd8tXk/V2UdAkbdsl8ZX10hOd26tEkLKoP/3LmLmo",
+	"9NjX9k6jSFBFk6TgqYa7/Y/oO+6rRyGRXGXZ4iYY5CRLn3SoOqPB/IQr2ZR0vbN+FLSaDf7CE9qv33WW",
+	"bnBCadBdBr4nUWkhBdipYnH3ELY2N840exyydqyFbBq5Eqom5OTK+kxPURAR/nzwthgTOXs4yQNoqNK+",
+	"1BmStLhUKyIhu1DTStbgemvk1CGIYmy10qI0Swhm+mVpUBz9yeu/s0rVZTFOi9KLyllVz7gYCYuy7AIE",
+	"ewbSoQ99FZIfoNFa0syk42/BztksFRoEDlijwEsZv9mHVttWy0DEaJosnqEQVzJcS8EAxopWHEWHk4Vs",
+	"Lhf1Erwdrqmm0ACG40OgGwU3x0e4Io8fqsMnzRWV+R4zhFBaARwWFze2lKvErcE4o72FL1Vd3lBHw9uJ",
+	"2VdUJgLvQyryn2DKkkOs47Pzqq6r5GznFcpKu57okcP9VB4/3MePXiQ/GKJWHNfWBP4sgydCEPtHLoSs",
+	"2MyC66myYg7gyz44/RRlqDQLS1nHnJrhAoxVum9+1Ex3K2gK32yZzt3rDcxWezFh4Nff9QYQXo7Pzxt1",
+	"Tq5WvZyrBmODVc3lKeH0fgrlgWSb5VnYun6Z5gTNwT5dI30FyJ+9nWBB0iUI++gcZZyjNHyXvhIvn+GD",
+	"XHxeHLdaFPOl9cWqKKwz3GnB8wgeqkxeEo3ypDWjIRkZlDjv0z0qG8fZG1ztnV6jzQXGtzJK7L+9oK1i",
+	"XXCLYXXoTSziDgZBBmzaIYKsCZAzMCT13tEtnHjcin/nixh+RV+uXCyUbACOnpCvKl+8rOY0mp3STPpn",
+	"s0UQ0mhIuYP6y3fKY1tUvC0xJX34t6kA0tluz7SnqPFOyS1OaamdHRSZws+mYE8gkcoUbGxJdfhzPpRT",
+	"7uoOqYa62JRUwXP4nOCYXFiXsJv8zdvrZkXsktEQkmaXFiT+M4kuEK91pkDwLqzfV+iAmVXv15Icxvv7",
+	"+3GRh+Q58MNoim7FycoQF1uaK92Xn0BrdUf5CdT4p8hP4GltpOLfdn6C8xs76FQkoXf0or3/K/2xMUPh",
+	"WWWnHu2pRd4epTJQKXK3q6r2lquSEwWqmHduxzHtlx+RqyS6dyxK9a6aIv5NA81Mp8paTjdHL6LsS0ny",
+	"JyJJNvJ2I3S0JYPvS5cIB2U3MxA12hs8fphnQH752NhGjbDdC3fdZ94nyYgU8IDrCkFTHNSQpDZRsB9a",
+	"eSlAUzrCd+1NgeB+f0+B6EuB8Buj44rueOK2ZMeHLgLSeCIywMcegeHPyt0Nwe5/Chb9hWQ77MZytyQ3",
+	"HLOOvzU74TtzhZm6QhJtiDJhytowL8lmIvSRSH8mQuSRMRNBTufKa2PtRASXChfbUxHkvX+9/ZmSEe69",
+	"/fVw/OBgay4CzeBucxF2lWL2f5diPl0uArNL03AiTsIzryMLmcV9vosH4RekYg9+cVGdXwSjLRwioxXb",
+	"6vfEU/80WkvokcqKf6nG4F3PR55FGqkvsYjUShSIzQMB0xiADbHQZWMWC6h9WFkxXTaN0mnw3sE+KRZe",
+	"0MKYbYIWBtASiof0HXDYpTxj7SLGddYZ3LhTs+BpbGMjpxd+5jAk6E2crVBt8cpRxEIMYf/AASufe074",
+	"lHm7z9lqMNAJjfcFZHCpQRYgZxajwYaiu7wy/Ur3MIRgMm1THQa0/TbNOhHr2yzC4TtbCcmU1kJsr1Ry",
+	"5Hex8ZjFffal9PEAOqCO3TLKumoug/NSes8b36HRP+4hP5BdcL6i1GJ/7+D/8Q/7GnpgED1TIWkmdw5P",
+	"vb+ncwwHHJcYrZhk8fqQxeQrjOdbD1z8og7Rk6Vd8VL1Xaz4K4Bw2ypkiP3GD5Cfa3Aa3tw0uvnItK7N",
+	"i6ouRa3eqZpj4vDlNSsjXoSuUZghZ1HvN7NoNPD71vIHkcpPChPfjPWKEg68n/V4Pd+AvEVaFGirL6g+",
+	"ZjWjpAPKCYDRhRi2vhSCtXP6pDFXVvUd1XVa5Ewpzw4WEq92XKo98WpeYcFiDzQGXJB+6rkll7obp3wb",
+	"HpLPyvOBS/sdktI2vwcR3BcBCERk4zcZRKhGqVs5pQ3GxgwVbxGP6yuL6NYA1FerBgQODKayYGvy4gaE",
+	"aFDCDpinxFxJHavGsrlbG7FozFmt5hTSga2x28/G6JN5pZdOkUmwsuHnCziRzlLuLLp1PTg8BlF4aQCB",
+	"v4J0iV2MCRbAXsAgjFaIOx8i4bRJsxKxWxZQq8ZHmFQagodAgLR73FFP5supX9+7JHnfR899Rrv0KX00",
+	"NIKUXv2QkWIvFGR1eePAMIK9v5DWDaJa6jyBgcMy4GNf05np9bkvt0KlzKzPe9rf9w2kSTYWL4RSrmy0",
+	"zJHIacVFBS2svCWaYh0xsuufFOZQzUThH1IaSwnjnWFmszwRvZYtQtp4adDMYxBlOnucuD9YnVSNLcFS",
+	"MOt8KNHhwcOvH37z4PHDrz9hTFFrhYYcg9+W1wcPGRyIbSdt08lCU/KgE3W4L2rZnANdnzdmuSDp6sLU",
+	"pWpi4So2MIh/px/+nSL1iF2GQt3wYssrP2Zln2U606z5gbwZxaOvNuMkPVPGEgy+j7GvZE49YvwvQ83R",
+	"EH+Cq8QuELjCkvw3Zt9KidHYJUVf1ysh55gpdKHEv9PM/z3Jh4w/dpYCVmGupF02IeYVsxs4GJnPns8O",
+	"1ec+LRbZEfIXvNK8+SZr7v8Rd29Xa//dq1s0rp4jiSTnGSshUf+21Sx/bNCFCRMvK3vJtAe7P1dz06yS",
+	"49spNLeDZJfUnR10qJPnb71s9t+TsdwhrcVuNsWwJBP9nOJY3rXWaDc8+OTd69fQbhPBterIxA3YxakU",
+	"O/3oNWWS+f5vqizzLt2nO62UHXuKVQ45t6OJ1bK9KC6rGnQqfDXUJsjddp8vod0FN9vOyb4sR/m1ya+3",
+	"anZscVPlbCxygatLYeKoDbYwDNxFg+AiQC3Hr19uqMR125Wz4wzy1bM/FcV/rpVu4np8Cs/8Nc7m7x76",
+	"tdo31+QD2LCaLpvKrZD+k30cHf38FgzR+OiPVjX+C6xbgx/ejkdUVrXP5o4BddonjOCzJYm9pZku52zX",
+	"Xzb16Gh0Xy6q+zCdq0qf3393gMoUT6Xb9mtSWBHvONTVwUsRlqRSaQBkhDTtKsh78fB6N9Z4KzKqh1AL",
+	"1cOlpn1YYQeLxpw3ck7fo+Un6cVnFOXz9DTGT2Ij0tor0/g5UYff/+30NPRam3NBFYG46WdJQGcux5Qi",
+	"PDHrU/zx+Ol3f8KOSPNOmqHnMg089R5x7AFfjiW+OVMGoiOdtxokjT6ROtvk5myltIhzDOsHa6FLRxw8",
+	"+etzTux1WPZXauFzrsDw7qD+P/NzTwbB8LXW2snfvuPlw1yxFlXRoCLqJJWxdiYiK66o7mrS1Ztlvp/v",
+	"2faZt5EmDfyF7J59xAT3dLJuobxNWDbShtff/kmdiQtjoFL0WVOV4eRQ8WiaUanqClaBJs76dsS15OoD",
+	"K+vUvLVX3qCUm/iTxlyqhveLeg7JnKn6zDWG8tPi8jHrtLa0zsxV40OE/DnCBcKzz8X6OLcU9TXKKoW5",
+	"pCTCAU8ZCgn1p+EI18vzStP4eE4IDuFBjaUDKcZV83T0r96ppqnK7Ay+M9NL5geY6mV9sXPakcB3QGgT",
+	"HPLqqLuKbWlJ3STuEBvNdgaDd+ZSacrGw0uAzz66ks7QjdZu67zSmbaO46tjkAQh2zylTLiROiwI86p7",
+	"CBtzLYH/eVr0FTeuLkxY3asLmTKgY3gH75P39+C6MPpeS57ZVaR4NPDp75W7MHTdHw647k+N+V5qONGj",
+	"R0NG9FI71WhZ0wsPBgkgP5grFCfe35vL9/fOUI482H/4zaOvH/svzUJp/8vjB988/PD/HwA=",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -57,6 +57,8 @@ type Options struct {
 	Status func() gate.Status
 	// IsTiebreaker says that the node never serves clients.
 	IsTiebreaker bool
+	// AfterRound is called after each sampling round, for checks that then need no timer of their own. It may be nil.
+	AfterRound func()
 }
 
 // Monitor monitors one node and queries the others. It is safe for concurrent use.

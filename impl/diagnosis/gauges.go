@@ -8,6 +8,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/sitereport"
 )
 
 // askGauges is the query for a node's Gauges.
@@ -73,4 +74,19 @@ func (m *Monitor) gauges(context.Context, struct{}) (Gauges, error) {
 		}
 	}
 	return g, nil
+}
+
+// WorstAlert returns the most severe alert of the local node, without its subject, or the zero value. Like [Monitor.Gauges], it
+// omits default_password.
+func (m *Monitor) WorstAlert() sitereport.Alert {
+	all := m.activeAlerts()
+	if len(all) == 0 {
+		return sitereport.Alert{}
+	}
+	t := all[0]
+	name := string(t.Kind)
+	if t.Kind == api.TroubleKindAlarm && t.Name != nil {
+		name, _, _ = strings.Cut(*t.Name, ".")
+	}
+	return sitereport.Alert{Severity: string(t.Severity), Name: name}
 }

@@ -205,6 +205,9 @@ func (m *Monitor) sampleClients(ctx context.Context, pause func(context.Context,
 	next.alerts = m.detectAlerts(next, last)
 	m.latest.Store(next)
 	m.logOverflows()
+	if m.o.AfterRound != nil {
+		m.o.AfterRound()
+	}
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/nodes"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
+	"github.com/lacewing-mqtt/lacewing/impl/admin/sites"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/tenants"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
@@ -41,6 +42,7 @@ type Set struct {
 	Integrations connectors.Integrations // connectors and actions of API v5
 	Schemas      connectors.Schemas      // and validations
 	Streams      *streams.Service        // recorded messages
+	Sites        *sites.Service          // brokers that report to this one
 	Tenants      *tenants.Service
 	Backups      *backup.Service
 	Imports      *imports.Service   // lacewing migrate

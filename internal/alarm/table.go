@@ -564,6 +564,12 @@ var (
 		Cause:  "A bridge is part of a loop between brokers.",
 		Advice: "[Loops](bridges.md#loops)",
 	})
+	SitesBehind = declare("sites_behind", Definition{
+		Severity: Warning, Title: "Sites are silent or behind",
+		Scope: Cluster, Page: "sites",
+		Cause:  "A site has stopped reporting, has had a message queued for five minutes, or has sent a broken report.",
+		Advice: "[The list of sites](bridges.md#the-list-of-sites)",
+	})
 	DeadLetters = declare("dead_letters", Definition{
 		Severity: Warning, Title: "{subject} has dead letters",
 		Logged: true, QuotesRemoteError: true, Page: "connectors",

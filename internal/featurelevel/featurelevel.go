@@ -31,4 +31,6 @@ const (
 	GroupGrants = 20
 	// SharedLinkCommits adds the packet with which a node that waits for acknowledgments ends the store.ack_delay of another.
 	SharedLinkCommits = 20
+	// SiteReports adds the keys report_topic and report_interval of a bridge.
+	SiteReports = 20
 )

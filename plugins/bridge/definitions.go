@@ -173,6 +173,11 @@ func (p *plugin) PutBridge(ctx context.Context, bridge string, values map[string
 			return err
 		}
 	}
+	if stored[reportKey] != "" || stored["report_interval"] != "" {
+		if err := p.env.Store.RequireLevel(ctx, featurelevel.SiteReports); err != nil {
+			return err
+		}
+	}
 	return outbox.Write(ctx, p.env.Store, definitionPrefix+bridge, stored)
 }
 

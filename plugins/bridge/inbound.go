@@ -37,7 +37,7 @@ func (r *relay) receive(p *packet.Publish) error {
 		if p.QoS < 2 || !r.outbox.AwaitsRelease(p.PacketID) { // otherwise it was published in time
 			r.queue.Discarded.Add(1)
 		}
-	case r.isOwn(p), r.isReplay(name, p), r.session.echoes.consume(p):
+	case r.isOwn(p), r.settings.isReport(p.Topic), r.isReplay(name, p), r.session.echoes.consume(p):
 	case r.settings.isNotification(name), r.settings.notifiesRemote && r.settings.isNotification(string(p.Topic)):
 	case !matches(r.plan.Load().subscriptions, p.Topic):
 		if !topic.IsSys(p.Topic) { // EMQX 4.4 sends its $SYS topics for a filter that begins with a wildcard

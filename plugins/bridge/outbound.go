@@ -72,6 +72,11 @@ func (r *relay) take(p *packet.Publish) error {
 		return nil
 	}
 	err := r.prepare(p)
+	if r.settings.isReport(p.Topic) {
+		r.queue.Drop(1, errReportTopic)
+		r.removeFromOutbox(m)
+		return nil
+	}
 	if isExpiredRepeat(&queued) {
 		r.dropExpired(m)
 		return nil

@@ -57,6 +57,7 @@ type relay struct {
 	releaseState
 	handshakeState
 	replays replays
+	reports reportState
 
 	began, now, lastActivity, lastPing, lastWrite time.Time
 	receivedAt                                    time.Time // of the last incoming message
@@ -124,6 +125,10 @@ func (r *relay) run(ctx context.Context) (err error) {
 	for range in { // until the reader has ended
 	}
 	workers.Wait()
+	if failure := r.blameReport(err); failure != nil && ctx.Err() == nil {
+		r.batchEnd = 0 // a release that was under way has not failed
+		return errors.Join(failure, r.interruptRelease(ctx, failure), r.flush())
+	}
 	if failure := r.interruptRelease(ctx, err); failure != nil {
 		return failure
 	}
@@ -145,6 +150,7 @@ func (r *relay) loop(ctx context.Context, in <-chan []packet.Packet, out chan<- 
 	r.wake = time.NewTimer(tickInterval)
 	defer r.wake.Stop()
 	r.notifyRemote(stateUp)
+	r.report(ctx)
 	r.subscribe()
 	for spare := []byte(nil); err == nil; {
 		if err := r.readOutbox(); err != nil {
@@ -205,9 +211,9 @@ func (r *relay) sendDisconnect(in <-chan []packet.Packet, out chan<- []byte, fai
 }
 
 // readOutbox moves packets from the outbox to the output buffer until that is full. It pauses for a subscription
-// request, so that the bridge can tell which of the two makes a broker disconnect.
+// request and for the trial of a report, so that the bridge can tell what makes a broker disconnect.
 func (r *relay) readOutbox() (err error) {
-	if r.requested != nil && !r.mayPassRequest() {
+	if r.requested != nil && !r.mayPassRequest() || r.awaitsTrial() {
 		return r.flush()
 	}
 	if err := r.adjustWindow(); err != nil {
@@ -279,6 +285,10 @@ func (r *relay) handleRemote(ctx context.Context, p packet.Packet) error {
 		if p.Kind == packet.TypePubcomp && r.answersRelease(p.PacketID) {
 			return r.noteReleased(ctx, p.PacketID)
 		}
+		if _, isMessage := r.inflight[p.PacketID]; p.Kind == packet.TypePuback && p.PacketID == r.reports.packetID && !isMessage {
+			r.handleReportAck(p)
+			break
+		}
 		return r.handleRemoteAck(p)
 	case *packet.Suback:
 		return r.handleSuback(p.PacketID, p.Codes)
@@ -307,6 +317,7 @@ func (r *relay) handleRemote(ctx context.Context, p packet.Packet) error {
 // tick checks the timeouts, and sends pings and retransmissions that are due.
 func (r *relay) tick(ctx context.Context) error {
 	r.now = time.Now()
+	r.report(ctx) // before any other ping of this tick, whose answer would say nothing about the report
 	reads, writes := r.remote.monitor.progress()
 	if reads != r.reads {
 		r.reads, r.lastActivity = reads, r.now

@@ -113,6 +113,14 @@ func keys() []config.Key {
 			Doc: "Topic on which the bridge publishes its state at both brokers, as a retained 1 while it is connected and 0 otherwise. The remote broker gets the 0 as a will. No mountpoint is added.",
 		},
 		{Name: p + "notification_local_only", Type: config.Flag, Default: "off", Doc: "Publishes the state only on this broker. The remote broker gets neither the state nor a will."},
+		{
+			Name: p + reportKey, Type: config.String, Check: checkTopic,
+			Doc: "Topic at the remote broker for a retained JSON report of the bridge's queue and this broker's state. The report bypasses the queue, and is sent on each connection and at report_interval. The bridge's mountpoint is not added. If it is empty, no report is sent.",
+		},
+		{
+			Name: p + "report_interval", Type: config.Duration, Default: "1m", Min: 1000, Max: 3600000,
+			Doc: "Time between two reports, from one second to one hour. While the bridge has a backlog, it reports at least every 30 seconds.",
+		},
 		{Name: p + "max_qos", Type: config.Integer, Default: "2", Max: 2, Doc: "Highest QoS that the remote broker accepts. An MQTT 5 broker announces this limit itself."},
 		{Name: p + "retain_available", Type: config.Flag, Default: "on", Doc: "Whether the remote broker accepts retained messages. If off, the bridge clears the retain flag on outgoing messages. An MQTT 5 broker announces this itself."},
 		{Name: p + "max_packet_size", Type: config.Bytesize, Default: "0", Doc: "Largest packet that the remote broker accepts. Larger messages become dead letters. 0 means no limit. An MQTT 5 broker announces this limit itself."},
@@ -206,7 +214,8 @@ type settings struct {
 	address, clientID, username       string
 	targets                           []target // from address; at least one
 	sessionExpiry                     packet.Optional[uint32]
-	notificationTopic                 string
+	notificationTopic, reportTopic    string
+	reportInterval                    time.Duration
 	password                          config.Secret
 	protocol                          string // the value of proto_ver
 	hasDefaultWindow                  bool
@@ -278,6 +287,7 @@ func readSettings(cfg *config.Config, name string) *settings {
 	s.bridgeMode, s.hasDefaultWindow = cfg.Bool(p+"bridge_mode"), cfg.Int(p+"max_inflight") == 0
 	s.dropOffline, s.forwardQoS = cfg.String(p+"drop_offline"), readQoSLimits(cfg, p+"forward_qos.")
 	s.notifiesRemote = s.notificationTopic != "" && !cfg.Bool(p+"notification_local_only")
+	s.reportTopic, s.reportInterval = cfg.String(p+reportKey), cfg.Duration(p+"report_interval")
 	s.targets = newTargets(s.address, s.username, cfg.Bool(p+"shared_session"))
 	if !cfg.IsAuto(p + "session_expiry") {
 		s.sessionExpiry = packet.Some(uint32((cfg.Duration(p+"session_expiry") + time.Second - 1) / time.Second))

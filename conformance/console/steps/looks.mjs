@@ -2,7 +2,7 @@
 const views = [
 	...['overview', 'start', 'metrics?by=node', 'events', 'clients', 'client/reader', 'topics', 'topics/plant%2F7%2Fspeed', 'subscriptions', 'queues', 'usage', 'explain?topic=jobs/1&publisher=plant', 'mqtt'],
 	...['streams', 'stream/boiler', 'topics/boiler%2F1?tab=history'],
-	...['rules', 'rule/hot', 'sinks', 'sink/service?tab=settings', 'schemas', 'connectors', 'bridge/cloud', 'webhook?tab=dead_letters', 'devices', 'device/pump', 'tenants', 'acl', 'acl?tab=users', 'bans', 'certificates'],
+	...['rules', 'rule/hot', 'sinks', 'sink/service?tab=settings', 'schemas', 'connectors', 'bridge/cloud', 'webhook?tab=dead_letters', 'sites', 'devices', 'device/pump', 'tenants', 'acl', 'acl?tab=users', 'bans', 'certificates'],
 	...['nodes', 'listeners', 'listener/ssl.external', 'plugins', 'plugins/emqx_auth_pgsql', 'settings', 'backup', 'admins', 'keys', 'audit'],
 ]
 

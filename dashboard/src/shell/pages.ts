@@ -15,6 +15,7 @@ const keywords: Partial<Record<ViewName, string>> = {
 	sinks: 'postgresql mysql influxdb kafka http database',
 	schemas: 'validation protobuf json',
 	connectors: 'webhooks dead letters',
+	sites: 'hub edge reports backlog',
 	devices: 'authentication anonymous passwords login',
 	acl: 'acl authorization permissions groups members owners',
 	bans: 'blocklist blacklist',

@@ -44,6 +44,7 @@ export const views: Record<ViewName, View> = {
 	bridge: { parent: 'connectors' },
 	webhook: { parent: 'connectors' },
 	letters: { parent: 'connectors', role: 'operator' },
+	sites: { section: 'integration', icon: 'site' },
 	devices: { section: 'security', icon: 'device', also: 'provisioner' },
 	device: { parent: 'devices', also: 'provisioner' },
 	tenants: { section: 'security', icon: 'users' },

@@ -86,6 +86,7 @@ export default {
 	shutdown_delayed: '节点五分钟前已被要求停止，但法定人数仍依赖于它，因此尚未停止。',
 	sink_conflict: '某个数据目标同时在文件和 API 中定义。请删除其中一个定义。',
 	sink_unreadable: '节点无法解密已保存的数据目标，其数据行会继续排队。',
+	sites_behind: '有站点已停止报告、消息积压超过五分钟，或发送了无法读取的报告。',
 	sparkplug_birth_refused: '最近一小时内，有 Sparkplug 出生消息因限制或存储已满而无法保留。',
 	sparkplug_unknown_metric: '最近一分钟内，规则解码的某个 Sparkplug 指标格式错误，或其出生消息未知。',
 	store_above_share: '存储可用的磁盘份额已缩小，但排队的消息仍需要原有的上限。其他节点的副本可能放不下。',

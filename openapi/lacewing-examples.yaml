@@ -617,12 +617,12 @@ list_dead_letters:
   before: [create_rule, publish_message]
   after: [delete_dead_letters]
   parameters: {kind: sink, name: alerts}
-  varies: [id, reason]
+  varies: [id, reason, destination]
   response:
     items:
       - {id: IYMVWNLJG2TPBM74, topic: sensors/pump-7, at: '2026-12-26T08:00:00Z', from: http, input: eyJ0ZW1wIjoyMS41fQ==,
         node: emqx@127.0.0.1, payload: eyJ0ZW1wIjoyMS41fQ==, qos: 2,
-        reason: 'K4PWTF3NYIL7-1 was not delivered: the receiver answered 422 Unprocessable Entity',
+        reason: 'the receiver answered 422 Unprocessable Entity (ID K4PWTF3NYIL7-1)', destination: 'http://backend.example',
         received_at: '2026-12-26T08:00:00Z', retain: false, rule: hot, size: 13}
     total: 1
 retry_dead_letters:
@@ -630,6 +630,19 @@ retry_dead_letters:
   parameters: {kind: sink, name: alerts}
   request: {all: true}
   response: {count: 1}
+repair_dead_letters:
+  before: [list_dead_letters]
+  parameters: {name: alerts}
+  request: {all: true, dry_run: true}
+  varies: [id]
+  response:
+    repaired: 0
+    rows: 0
+    kept: 1
+    reasons: [{count: 1, reason: 'the rule yields the same row as before: correct the rule, or retry the dead letter'}]
+    items:
+      - {id: IYMVWNLJG2TPBM74, node: emqx@127.0.0.1, topic: sensors/pump-7,
+        reason: 'the rule yields the same row as before: correct the rule, or retry the dead letter'}
 delete_dead_letters:
   before: [list_dead_letters]
   parameters: {kind: sink, name: alerts}

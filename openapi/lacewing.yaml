@@ -2795,7 +2795,8 @@ paths:
       description: >-
         Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter.
         The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the
-        request has reached its time limit. A further request continues with the remaining ones.
+        request has reached its time limit. A further request continues with the remaining ones. Dead letters with
+        `other_destination` stay unless `to_new_destination` is set. The others are then queued, and the response is 409.
       parameters:
         - {$ref: '#/components/parameters/connector_kind'}
         - {$ref: '#/components/parameters/connector_name'}
@@ -2812,6 +2813,37 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         '409':
           description: Some dead letters could not be queued, and remain in the list.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
+
+  /sinks/{name}/dead_letters/repair:
+    post:
+      operationId: repair_dead_letters
+      x-required-role: operator
+      x-redact: false
+      x-audit: request
+      x-selectors: [ids, all]
+      tags: [Connectors]
+      summary: Repair the dead letters of a sink
+      description: >-
+        Runs the current version of each dead letter's rule on its message, and queues the rows in this sink. No other action runs.
+        A dead letter is removed only after its new rows are persisted. One that cannot be repaired stays, and the response says
+        why. Each node works for a few seconds, so repeat the request with `cursor` until the response has no `next`.
+        The response is 404 if none of the IDs exists.
+      parameters:
+        - {name: name, in: path, required: true, description: Name of the sink., schema: {type: string}}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetterRepair'}}}
+      responses:
+        '200':
+          description: What happened to the dead letters, or would happen without `dry_run`.
+          content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetterRepairResult'}}}
+        '400': {$ref: '#/components/responses/Wrong'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: The repair has stopped, for example at a queue that is more than half full. The remaining dead letters stay.
           content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
 
   /connectors/{kind}/{name}/dead_letters/delete:
@@ -4414,6 +4446,7 @@ components:
         rate: {type: number, format: double, description: Matched inputs per second.}
         problem: {type: string, description: Why the rule does not work as it is defined.}
         warnings: {type: array, items: {type: string}, description: 'The placeholders of its actions that the statement cannot yield, and the parts of the statement that can never work.', x-go-type-skip-optional-pointer: true}
+        missing_fields: {type: array, items: {type: string}, description: 'The selected fields, such as `payload.temp`, that all recent messages have lacked.', x-go-type-skip-optional-pointer: true}
         errors: {type: array, items: {$ref: '#/components/schemas/RuleError'}, description: 'The latest errors, newest first. Lists omit them.'}
         etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`.', x-go-type-skip-optional-pointer: true}
 
@@ -5938,7 +5971,7 @@ components:
         id: {type: string, example: 5KQ2M7XWB3ZD4HTA}
         node: {type: string, description: The node that stores the dead letter.}
         at: {type: string, format: date-time, description: When the message became a dead letter.}
-        received_at: {type: string, format: date-time, description: When the message was queued.}
+        received_at: {type: string, format: date-time, description: When the message was first queued. A retry does not change it.}
         reason: {type: string, example: 'the remote broker rejected the message: not authorized'}
         topic: {type: string, description: 'The local topic. It is empty for an event that has none.'}
         qos: {type: integer, minimum: 0, maximum: 2}
@@ -5948,6 +5981,8 @@ components:
         payload: {type: string, format: byte, description: "The message's payload, or the event or row as JSON. It is in Base64, and truncated to 64 KiB."}
         size: {type: integer, description: 'Size of the complete payload, in bytes.'}
         input: {type: string, format: byte, description: "For a sink, the first 1 KiB of the payload of the rule's input, in Base64."}
+        destination: {type: string, description: 'The address for which the message was queued, without secrets. Absent if it is not recorded.', x-go-type-skip-optional-pointer: true}
+        other_destination: {type: boolean, description: 'The connector has since been deleted, and created with another destination.', x-go-type-skip-optional-pointer: true}
 
     DeadLetters:
       type: object
@@ -5963,7 +5998,50 @@ components:
       properties:
         ids: {type: array, maxItems: 1000, items: {type: string, maxLength: 64}}
         all: {type: boolean}
+        to_new_destination: {type: boolean, description: 'For a retry: also sends the dead letters with `other_destination`.', x-go-type-skip-optional-pointer: true}
       example: {ids: [5KQ2M7XWB3ZD4HTA]}
+
+    DeadLetterRepair:
+      type: object
+      description: Either `ids` or `all` is required.
+      x-strict: true
+      properties:
+        ids: {type: array, maxItems: 1000, items: {type: string, maxLength: 64}, x-go-type-skip-optional-pointer: true}
+        all: {type: boolean, x-go-type-skip-optional-pointer: true}
+        dry_run: {type: boolean, description: 'Reports what would happen, and changes nothing.', x-go-type-skip-optional-pointer: true}
+        to_new_destination: {type: boolean, description: 'Also repairs the dead letters with `other_destination`.', x-go-type-skip-optional-pointer: true}
+        cursor: {type: string, maxLength: 65536, description: The `next` of the previous response., x-go-type-skip-optional-pointer: true}
+      example: {all: true, dry_run: true}
+
+    DeadLetterRepairResult:
+      type: object
+      required: [repaired, rows, kept, reasons, items]
+      properties:
+        repaired: {type: integer, description: Number of dead letters that were replaced by new rows.}
+        rows: {type: integer, description: Number of those rows.}
+        kept: {type: integer, description: Number of dead letters that stay.}
+        reasons: {type: array, items: {$ref: '#/components/schemas/DeadLetterRepairReason'}, description: 'Why they stay, the most frequent reason first.'}
+        items: {type: array, items: {$ref: '#/components/schemas/DeadLetterOutcome'}, description: 'The first 20 repaired dead letters of each node, and the first 100 that stay.'}
+        next: {type: string, description: The cursor of the next request. Absent if all selected dead letters have been examined., x-go-type-skip-optional-pointer: true}
+
+    DeadLetterRepairReason:
+      type: object
+      required: [reason, count]
+      properties:
+        reason: {type: string, example: 'the rule selects nothing from the message'}
+        count: {type: integer}
+
+    DeadLetterOutcome:
+      type: object
+      required: [id, node, topic]
+      properties:
+        id: {type: string, example: 5KQ2M7XWB3ZD4HTA}
+        node: {type: string}
+        topic: {type: string}
+        reason: {type: string, description: Why the dead letter stays. Absent if it is repaired., x-go-type-skip-optional-pointer: true}
+        error: {type: string, description: 'The error of the rule or of the sink''s templates. Only admins get it.', x-go-type-skip-optional-pointer: true}
+        rows: {type: array, items: {type: string}, description: 'The first 10 new rows as JSON, each truncated to 4 KiB. Only admins get them.', x-go-type-skip-optional-pointer: true}
+        missing_fields: {type: array, items: {type: string}, description: 'The fields that the rule selects and the message lacks.', x-go-type-skip-optional-pointer: true}
 
     DeadLetterCount:
       type: object

@@ -87,6 +87,9 @@ func (s *session) showRule(cmd *cobra.Command, args []string) error {
 			{"actions succeeded", c.ActionsSucceeded}, {"actions failed", c.ActionsFailed},
 			{"dead letters", describeDeadLetters(r)}, {"strings as JSON", orZero(r.StringsAsJson)},
 		}
+		for _, name := range r.MissingFields {
+			lines = append(lines, [2]any{"warning", "the selected field " + name + " has been missing in all recent messages; check its spelling"})
+		}
 		for _, w := range r.Warnings {
 			lines = append(lines, [2]any{"warning", w})
 		}

@@ -217,8 +217,7 @@ func TestManageDeadLetters(t *testing.T) {
 	b.wantDeadLetters("6", "7")
 }
 
-// TestDeadLettersOnDisk checks dead letters that exceed the memory for queues. It is not parallel, because the first listing
-// reads all of them within the time limit of a request.
+// TestDeadLettersOnDisk checks dead letters that exceed the memory for queues. It is not parallel, because it needs much memory.
 func TestDeadLettersOnDisk(t *testing.T) {
 	const total, size = 900, 80 << 10
 	var status atomic.Int64

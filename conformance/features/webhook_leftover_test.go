@@ -37,7 +37,7 @@ func TestQueueOfAnUnloadedWebHook(t *testing.T) {
 	say("new")
 	up.want("new")
 	b.wantDeadLetters("old 1", "old 2")
-	testkit.Must(t, b.retryDeadLetters(api.DeadLetterSelection{All: new(true)}))
+	testkit.Must(t, b.retryDeadLetters(api.DeadLetterSelection{All: new(true), ToNewDestination: true}))
 	up.want("old 1", "old 2")
 
 	b.awaitEmpty()

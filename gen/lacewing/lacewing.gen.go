@@ -2441,6 +2441,9 @@ type DeadLetter struct {
 	// At When the message became a dead letter.
 	At time.Time `json:"at"`
 
+	// Destination The address for which the message was queued, without secrets. Absent if it is not recorded.
+	Destination string `json:"destination,omitempty"`
+
 	// From Client ID of the publisher.
 	From *string `json:"from,omitempty"`
 
@@ -2453,6 +2456,9 @@ type DeadLetter struct {
 	// Node The node that stores the dead letter.
 	Node string `json:"node"`
 
+	// OtherDestination The connector has since been deleted, and created with another destination.
+	OtherDestination bool `json:"other_destination,omitempty"`
+
 	// Payload The message's payload, or the event or row as JSON. It is in Base64, and truncated to 64 KiB.
 	Payload []byte `json:"payload"`
 	Qos     int    `json:"qos"`
@@ -2460,7 +2466,7 @@ type DeadLetter struct {
 	// Reason Example: the remote broker rejected the message: not authorized
 	Reason string `json:"reason"`
 
-	// ReceivedAt When the message was queued.
+	// ReceivedAt When the message was first queued. A retry does not change it.
 	ReceivedAt time.Time `json:"received_at"`
 	Retain     bool      `json:"retain"`
 
@@ -2480,12 +2486,81 @@ type DeadLetterCount struct {
 	Count int `json:"count"`
 }
 
+// DeadLetterOutcome defines model for DeadLetterOutcome.
+type DeadLetterOutcome struct {
+	// Error The error of the rule or of the sink's templates. Only admins get it.
+	Error string `json:"error,omitempty"`
+
+	// Id Example: 5KQ2M7XWB3ZD4HTA
+	Id string `json:"id"`
+
+	// MissingFields The fields that the rule selects and the message lacks.
+	MissingFields []string `json:"missing_fields,omitempty"`
+	Node          string   `json:"node"`
+
+	// Reason Why the dead letter stays. Absent if it is repaired.
+	Reason string `json:"reason,omitempty"`
+
+	// Rows The first 10 new rows as JSON, each truncated to 4 KiB. Only admins get them.
+	Rows  []string `json:"rows,omitempty"`
+	Topic string   `json:"topic"`
+}
+
+// DeadLetterRepair Either `ids` or `all` is required.
+//
+// Example: {"all":true,"dry_run":true}
+type DeadLetterRepair struct {
+	All bool `json:"all,omitempty"`
+
+	// Cursor The `next` of the previous response.
+	Cursor string `json:"cursor,omitempty"`
+
+	// DryRun Reports what would happen, and changes nothing.
+	DryRun bool     `json:"dry_run,omitempty"`
+	Ids    []string `json:"ids,omitempty"`
+
+	// ToNewDestination Also repairs the dead letters with `other_destination`.
+	ToNewDestination bool `json:"to_new_destination,omitempty"`
+}
+
+// DeadLetterRepairReason defines model for DeadLetterRepairReason.
+type DeadLetterRepairReason struct {
+	Count int `json:"count"`
+
+	// Reason Example: the rule selects nothing from the message
+	Reason string `json:"reason"`
+}
+
+// DeadLetterRepairResult defines model for DeadLetterRepairResult.
+type DeadLetterRepairResult struct {
+	// Items The first 20 repaired dead letters of each node, and the first 100 that stay.
+	Items []DeadLetterOutcome `json:"items"`
+
+	// Kept Number of dead letters that stay.
+	Kept int `json:"kept"`
+
+	// Next The cursor of the next request. Absent if all selected dead letters have been examined.
+	Next string `json:"next,omitempty"`
+
+	// Reasons Why they stay, the most frequent reason first.
+	Reasons []DeadLetterRepairReason `json:"reasons"`
+
+	// Repaired Number of dead letters that were replaced by new rows.
+	Repaired int `json:"repaired"`
+
+	// Rows Number of those rows.
+	Rows int `json:"rows"`
+}
+
 // DeadLetterSelection Either `ids` or `all` is required.
 //
 // Example: {"ids":["5KQ2M7XWB3ZD4HTA"]}
 type DeadLetterSelection struct {
 	All *bool     `json:"all,omitempty"`
 	Ids *[]string `json:"ids,omitempty"`
+
+	// ToNewDestination For a retry: also sends the dead letters with `other_destination`.
+	ToNewDestination bool `json:"to_new_destination,omitempty"`
 }
 
 // DeadLetters defines model for DeadLetters.
@@ -4198,7 +4273,10 @@ type Rule struct {
 
 	// Etag The ETag with its quotes, to send as `If-Match`.
 	Etag string `json:"etag,omitempty"`
-	Name string `json:"name"`
+
+	// MissingFields The selected fields, such as `payload.temp`, that all recent messages have lacked.
+	MissingFields []string `json:"missing_fields,omitempty"`
+	Name          string   `json:"name"`
 
 	// Problem Why the rule does not work as it is defined.
 	Problem *string `json:"problem,omitempty"`
@@ -6304,6 +6382,9 @@ type TestSinkJSONRequestBody = SinkSpec
 // PutSinkJSONRequestBody defines body for PutSink for application/json ContentType.
 type PutSinkJSONRequestBody = SinkSpec
 
+// RepairDeadLettersJSONRequestBody defines body for RepairDeadLetters for application/json ContentType.
+type RepairDeadLettersJSONRequestBody = DeadLetterRepair
+
 // CreateStreamJSONRequestBody defines body for CreateStream for application/json ContentType.
 type CreateStreamJSONRequestBody = StreamSpec
 
@@ -6988,7 +7069,7 @@ type ClientInterface interface {
 
 	// RetryDeadLettersWithBody Retry dead letters
 	//
-	// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones.
+	// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones. Dead letters with `other_destination` stay unless `to_new_destination` is set. The others are then queued, and the response is 409.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -6997,7 +7078,7 @@ type ClientInterface interface {
 
 	// RetryDeadLetters Retry dead letters
 	//
-	// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones.
+	// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones. Dead letters with `other_destination` stay unless `to_new_destination` is set. The others are then queued, and the response is 409.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -7789,6 +7870,24 @@ type ClientInterface interface {
 	//
 	// Corresponds with PUT /sinks/{name} (the `PutSink` operationId).
 	PutSink(ctx context.Context, name string, body PutSinkJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// RepairDeadLettersWithBody Repair the dead letters of a sink
+	//
+	// Runs the current version of each dead letter's rule on its message, and queues the rows in this sink. No other action runs. A dead letter is removed only after its new rows are persisted. One that cannot be repaired stays, and the response says why. Each node works for a few seconds, so repeat the request with `cursor` until the response has no `next`. The response is 404 if none of the IDs exists.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /sinks/{name}/dead_letters/repair (the `RepairDeadLetters` operationId).
+	RepairDeadLettersWithBody(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// RepairDeadLetters Repair the dead letters of a sink
+	//
+	// Runs the current version of each dead letter's rule on its message, and queues the rows in this sink. No other action runs. A dead letter is removed only after its new rows are persisted. One that cannot be repaired stays, and the response says why. Each node works for a few seconds, so repeat the request with `cursor` until the response has no `next`. The response is 404 if none of the IDs exists.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /sinks/{name}/dead_letters/repair (the `RepairDeadLetters` operationId).
+	RepairDeadLetters(ctx context.Context, name string, body RepairDeadLettersJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ForgetSite Forget a site
 	//
@@ -9378,7 +9477,7 @@ func (c *APIClient) DeleteDeadLetters(ctx context.Context, kind ConnectorKind, n
 
 // RetryDeadLettersWithBody Retry dead letters
 //
-// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones.
+// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones. Dead letters with `other_destination` stay unless `to_new_destination` is set. The others are then queued, and the response is 409.
 //
 // Takes any type of body and a specified content type.
 //
@@ -9397,7 +9496,7 @@ func (c *APIClient) RetryDeadLettersWithBody(ctx context.Context, kind Connector
 
 // RetryDeadLetters Retry dead letters
 //
-// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones.
+// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones. Dead letters with `other_destination` stay unless `to_new_destination` is set. The others are then queued, and the response is 409.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -11170,6 +11269,44 @@ func (c *APIClient) PutSinkWithBody(ctx context.Context, name string, contentTyp
 // Corresponds with PUT /sinks/{name} (the `PutSink` operationId).
 func (c *APIClient) PutSink(ctx context.Context, name string, body PutSinkJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewPutSinkRequest(c.Server, name, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// RepairDeadLettersWithBody Repair the dead letters of a sink
+//
+// Runs the current version of each dead letter's rule on its message, and queues the rows in this sink. No other action runs. A dead letter is removed only after its new rows are persisted. One that cannot be repaired stays, and the response says why. Each node works for a few seconds, so repeat the request with `cursor` until the response has no `next`. The response is 404 if none of the IDs exists.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /sinks/{name}/dead_letters/repair (the `RepairDeadLetters` operationId).
+func (c *APIClient) RepairDeadLettersWithBody(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewRepairDeadLettersRequestWithBody(c.Server, name, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// RepairDeadLetters Repair the dead letters of a sink
+//
+// Runs the current version of each dead letter's rule on its message, and queues the rows in this sink. No other action runs. A dead letter is removed only after its new rows are persisted. One that cannot be repaired stays, and the response says why. Each node works for a few seconds, so repeat the request with `cursor` until the response has no `next`. The response is 404 if none of the IDs exists.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /sinks/{name}/dead_letters/repair (the `RepairDeadLetters` operationId).
+func (c *APIClient) RepairDeadLetters(ctx context.Context, name string, body RepairDeadLettersJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewRepairDeadLettersRequest(c.Server, name, body)
 	if err != nil {
 		return nil, err
 	}
@@ -18045,6 +18182,53 @@ func NewPutSinkRequestWithBody(server string, name string, contentType string, b
 	return req, nil
 }
 
+// NewRepairDeadLettersRequest calls the generic RepairDeadLetters builder with application/json body
+func NewRepairDeadLettersRequest(server string, name string, body RepairDeadLettersJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := runtime.JSONMarshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewRepairDeadLettersRequestWithBody(server, name, "application/json", bodyReader)
+}
+
+// NewRepairDeadLettersRequestWithBody constructs an http.Request for the RepairDeadLetters method, with any body, and a specified content type
+func NewRepairDeadLettersRequestWithBody(server string, name string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := "/sinks/" + pathParam0 + "/dead_letters/repair"
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
+}
+
 // NewForgetSiteRequest constructs an http.Request for the ForgetSite method
 func NewForgetSiteRequest(server string, params *ForgetSiteParams) (*http.Request, error) {
 	var err error
@@ -20398,7 +20582,7 @@ type ClientWithResponsesInterface interface {
 
 	// RetryDeadLettersWithBodyWithResponse Retry dead letters
 	//
-	// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones.
+	// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones. Dead letters with `other_destination` stay unless `to_new_destination` is set. The others are then queued, and the response is 409.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -20407,7 +20591,7 @@ type ClientWithResponsesInterface interface {
 
 	// RetryDeadLettersWithResponse Retry dead letters
 	//
-	// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones.
+	// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones. Dead letters with `other_destination` stay unless `to_new_destination` is set. The others are then queued, and the response is 409.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -21293,6 +21477,24 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with PUT /sinks/{name} (the `PutSink` operationId).
 	PutSinkWithResponse(ctx context.Context, name string, body PutSinkJSONRequestBody, reqEditors ...RequestEditorFn) (*PutSinkResponse, error)
+
+	// RepairDeadLettersWithBodyWithResponse Repair the dead letters of a sink
+	//
+	// Runs the current version of each dead letter's rule on its message, and queues the rows in this sink. No other action runs. A dead letter is removed only after its new rows are persisted. One that cannot be repaired stays, and the response says why. Each node works for a few seconds, so repeat the request with `cursor` until the response has no `next`. The response is 404 if none of the IDs exists.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /sinks/{name}/dead_letters/repair (the `RepairDeadLetters` operationId).
+	RepairDeadLettersWithBodyWithResponse(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*RepairDeadLettersResponse, error)
+
+	// RepairDeadLettersWithResponse Repair the dead letters of a sink
+	//
+	// Runs the current version of each dead letter's rule on its message, and queues the rows in this sink. No other action runs. A dead letter is removed only after its new rows are persisted. One that cannot be repaired stays, and the response says why. Each node works for a few seconds, so repeat the request with `cursor` until the response has no `next`. The response is 404 if none of the IDs exists.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /sinks/{name}/dead_letters/repair (the `RepairDeadLetters` operationId).
+	RepairDeadLettersWithResponse(ctx context.Context, name string, body RepairDeadLettersJSONRequestBody, reqEditors ...RequestEditorFn) (*RepairDeadLettersResponse, error)
 
 	// ForgetSiteWithResponse Forget a site
 	//
@@ -29732,6 +29934,82 @@ func (r PutSinkResponse) ContentType() string {
 	return ""
 }
 
+type RepairDeadLettersResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *DeadLetterRepairResult
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON401 the response for an HTTP 401 `application/json` response
+	JSON401 *Unauthorized
+	// JSON403 the response for an HTTP 403 `application/json` response
+	JSON403 *Forbidden
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Failure
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r RepairDeadLettersResponse) GetJSON200() *DeadLetterRepairResult {
+	return r.JSON200
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r RepairDeadLettersResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON401 returns the response for an HTTP 401 `application/json` response
+func (r RepairDeadLettersResponse) GetJSON401() *Unauthorized {
+	return r.JSON401
+}
+
+// GetJSON403 returns the response for an HTTP 403 `application/json` response
+func (r RepairDeadLettersResponse) GetJSON403() *Forbidden {
+	return r.JSON403
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r RepairDeadLettersResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r RepairDeadLettersResponse) GetJSON409() *Failure {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r RepairDeadLettersResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r RepairDeadLettersResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r RepairDeadLettersResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r RepairDeadLettersResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type ForgetSiteResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -32632,7 +32910,7 @@ func (c *ClientWithResponses) DeleteDeadLettersWithResponse(ctx context.Context,
 
 // RetryDeadLettersWithBodyWithResponse Retry dead letters
 //
-// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones.
+// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones. Dead letters with `other_destination` stay unless `to_new_destination` is set. The others are then queued, and the response is 409.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -32647,7 +32925,7 @@ func (c *ClientWithResponses) RetryDeadLettersWithBodyWithResponse(ctx context.C
 
 // RetryDeadLettersWithResponse Retry dead letters
 //
-// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones.
+// Moves dead letters to the end of the connector's queue. A message that is rejected again becomes a new dead letter. The response is 404 if none of the IDs exists, and 409 if the queue has no room for all of them, or the request has reached its time limit. A further request continues with the remaining ones. Dead letters with `other_destination` stay unless `to_new_destination` is set. The others are then queued, and the response is 409.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -34126,6 +34404,36 @@ func (c *ClientWithResponses) PutSinkWithResponse(ctx context.Context, name stri
 		return nil, err
 	}
 	return ParsePutSinkResponse(rsp)
+}
+
+// RepairDeadLettersWithBodyWithResponse Repair the dead letters of a sink
+//
+// Runs the current version of each dead letter's rule on its message, and queues the rows in this sink. No other action runs. A dead letter is removed only after its new rows are persisted. One that cannot be repaired stays, and the response says why. Each node works for a few seconds, so repeat the request with `cursor` until the response has no `next`. The response is 404 if none of the IDs exists.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /sinks/{name}/dead_letters/repair (the `RepairDeadLetters` operationId).
+func (c *ClientWithResponses) RepairDeadLettersWithBodyWithResponse(ctx context.Context, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*RepairDeadLettersResponse, error) {
+	rsp, err := c.RepairDeadLettersWithBody(ctx, name, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseRepairDeadLettersResponse(rsp)
+}
+
+// RepairDeadLettersWithResponse Repair the dead letters of a sink
+//
+// Runs the current version of each dead letter's rule on its message, and queues the rows in this sink. No other action runs. A dead letter is removed only after its new rows are persisted. One that cannot be repaired stays, and the response says why. Each node works for a few seconds, so repeat the request with `cursor` until the response has no `next`. The response is 404 if none of the IDs exists.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /sinks/{name}/dead_letters/repair (the `RepairDeadLetters` operationId).
+func (c *ClientWithResponses) RepairDeadLettersWithResponse(ctx context.Context, name string, body RepairDeadLettersJSONRequestBody, reqEditors ...RequestEditorFn) (*RepairDeadLettersResponse, error) {
+	rsp, err := c.RepairDeadLetters(ctx, name, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseRepairDeadLettersResponse(rsp)
 }
 
 // ForgetSiteWithResponse Forget a site
@@ -41332,6 +41640,70 @@ func ParsePutSinkResponse(rsp *http.Response) (*PutSinkResponse, error) {
 	return response, nil
 }
 
+// ParseRepairDeadLettersResponse parses an HTTP response from a RepairDeadLettersWithResponse call
+func ParseRepairDeadLettersResponse(rsp *http.Response) (*RepairDeadLettersResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &RepairDeadLettersResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest DeadLetterRepairResult
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 401:
+		var dest Unauthorized
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON401 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 403:
+		var dest Forbidden
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON403 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Failure
+		if err := runtime.JSONUnmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	case rsp.StatusCode == 401:
+		// Content-type (text/plain) unsupported
+
+	}
+
+	return response, nil
+}
+
 // ParseForgetSiteResponse parses an HTTP response from a ForgetSiteWithResponse call
 func ParseForgetSiteResponse(rsp *http.Response) (*ForgetSiteResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -43206,6 +43578,9 @@ type ServerInterface interface {
 	// PutSink Create or replace a sink
 	// (PUT /sinks/{name})
 	PutSink(ctx echo.Context, name string) error
+	// RepairDeadLetters Repair the dead letters of a sink
+	// (POST /sinks/{name}/dead_letters/repair)
+	RepairDeadLetters(ctx echo.Context, name string) error
 	// ForgetSite Forget a site
 	// (DELETE /sites)
 	ForgetSite(ctx echo.Context, params ForgetSiteParams) error
@@ -45677,6 +46052,22 @@ func (w *ServerInterfaceWrapper) PutSink(ctx echo.Context) error {
 	return err
 }
 
+// RepairDeadLetters converts echo context to params.
+func (w *ServerInterfaceWrapper) RepairDeadLetters(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.RepairDeadLetters(ctx, name)
+	return err
+}
+
 // ForgetSite converts echo context to params.
 func (w *ServerInterfaceWrapper) ForgetSite(ctx echo.Context) error {
 	var err error
@@ -46540,6 +46931,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.DELETE(options.BaseURL+"/sinks/:name", wrapper.DeleteSink, options.OperationMiddlewares["delete_sink"]...)
 	router.GET(options.BaseURL+"/sinks/:name", wrapper.GetSink, options.OperationMiddlewares["get_sink"]...)
 	router.PUT(options.BaseURL+"/sinks/:name", wrapper.PutSink, options.OperationMiddlewares["put_sink"]...)
+	router.POST(options.BaseURL+"/sinks/:name/dead_letters/repair", wrapper.RepairDeadLetters, options.OperationMiddlewares["repair_dead_letters"]...)
 	router.DELETE(options.BaseURL+"/sites", wrapper.ForgetSite, options.OperationMiddlewares["forget_site"]...)
 	router.GET(options.BaseURL+"/sites", wrapper.ListSites, options.OperationMiddlewares["list_sites"]...)
 	router.GET(options.BaseURL+"/streams", wrapper.ListStreams, options.OperationMiddlewares["list_streams"]...)
@@ -56982,6 +57374,110 @@ func (response PutSink409JSONResponse) VisitPutSinkResponse(w http.ResponseWrite
 	return err
 }
 
+type RepairDeadLettersRequestObject struct {
+	Name string `json:"name"`
+	Body *RepairDeadLettersJSONRequestBody
+}
+
+type RepairDeadLettersResponseObject interface {
+	VisitRepairDeadLettersResponse(w http.ResponseWriter) error
+}
+
+type RepairDeadLetters200JSONResponse DeadLetterRepairResult
+
+func (response RepairDeadLetters200JSONResponse) VisitRepairDeadLettersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RepairDeadLetters400JSONResponse struct{ WrongJSONResponse }
+
+func (response RepairDeadLetters400JSONResponse) VisitRepairDeadLettersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.WrongJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RepairDeadLetters401JSONResponse struct{ UnauthorizedJSONResponse }
+
+func (response RepairDeadLetters401JSONResponse) VisitRepairDeadLettersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.UnauthorizedJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(401)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RepairDeadLetters401TextResponse UnauthorizedTextResponse
+
+func (response RepairDeadLetters401TextResponse) VisitRepairDeadLettersResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type RepairDeadLetters403JSONResponse struct{ ForbiddenJSONResponse }
+
+func (response RepairDeadLetters403JSONResponse) VisitRepairDeadLettersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.ForbiddenJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(403)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RepairDeadLetters404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response RepairDeadLetters404JSONResponse) VisitRepairDeadLettersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response.NotFoundJSONResponse); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RepairDeadLetters409JSONResponse Failure
+
+func (response RepairDeadLetters409JSONResponse) VisitRepairDeadLettersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := runtime.JSONMarshalWrite(&buf, response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ForgetSiteRequestObject struct {
 	Params ForgetSiteParams
 }
@@ -59707,6 +60203,9 @@ type StrictServerInterface interface {
 	// PutSink Create or replace a sink
 	// (PUT /sinks/{name})
 	PutSink(ctx context.Context, request PutSinkRequestObject) (PutSinkResponseObject, error)
+	// RepairDeadLetters Repair the dead letters of a sink
+	// (POST /sinks/{name}/dead_letters/repair)
+	RepairDeadLetters(ctx context.Context, request RepairDeadLettersRequestObject) (RepairDeadLettersResponseObject, error)
 	// ForgetSite Forget a site
 	// (DELETE /sites)
 	ForgetSite(ctx context.Context, request ForgetSiteRequestObject) (ForgetSiteResponseObject, error)
@@ -63971,6 +64470,54 @@ func (sh *strictHandler) PutSink(ctx echo.Context, name string) error {
 	return nil
 }
 
+// RepairDeadLetters operation middleware
+func (sh *strictHandler) RepairDeadLetters(ctx echo.Context, name string) error {
+	var request RepairDeadLettersRequestObject
+
+	request.Name = name
+
+	var body RepairDeadLettersJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request any) (any, error) {
+		return sh.ssi.RepairDeadLetters(ctx.Request().Context(), request.(RepairDeadLettersRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "RepairDeadLetters")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(RepairDeadLettersResponseObject); ok {
+		return validResponse.VisitRepairDeadLettersResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // ForgetSite operation middleware
 func (sh *strictHandler) ForgetSite(ctx echo.Context, params ForgetSiteParams) error {
 	var request ForgetSiteRequestObject
@@ -64783,949 +65330,966 @@ func (sh *strictHandler) PutValidation(ctx echo.Context, name string) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7P0JcxtHljYK/5UMTN9w97wQRVKLbU5M3Ett3XrbttQi3Z4Ytz5UEpUgq1nIhCsTotAe/fcvzpJLFbKA",
-	"AhctHs9EWwRQlevJk2d9zq+jqZkvjFba2dHRr6OFbORcOdXgJzmtJ0urGi3nCj6Xyk6bauEqo0dHo9ML",
-	"Jfyve6PxqIIvf1mqZjUaj+iVUXh7PGrUL8uqUeXoyDVLNR7Z6YWaS2h2XunvlD53F6Ojg/HIrRbwpnVN",
-	"pc9HHz6MR3JZVm4ip9RvdxjHWpiFaiR8FC+fCbucXghpRbFclNKpydToWXVejIVpRFGb80oXfaPlLlpj",
-	"k+/D2PYPH24cnmnWR/eDnCthZsLxYsEoXj7z3xy/fiku1WrDeExzzeHMnMoM55WuV6JRi7qaSqdKobRr",
-	"KmXF1YWxShRW/VKIyorzRkmnmj3xo1WicsIZMTV1raZOaHUV3lqopjJlNZV13T8HHEg6h5lp5tKNjkaV",
-	"do8fjsaw/9V8OR8d7Yf5VNqpc9UkE9Km7KFB+EW4C+lEo6aqeqdKXFugN2Vd37iwvWstbaPssnb5sdBv",
-	"fX3ym2mvf2jUbHQ0+rf78Rzep1/t/WPo7g29E7u3lZ6qnp31GyMd0BkuvXAXlRWu6j+j1GB2h+AA3YN3",
-	"R/3L4WRzrnLLod472hbYDXpKTI12stK2byzc2LX2ZaldVW9ZmDM1M43avibU1jXWZFpXSrtJVcI72PJC",
-	"uovYcPx9E0fMtGu0VsAOJpeV7mscf9rU7iZqe+p7+Cu00u4zfwGkvC08uyfgHFypM3FhzOVXVsC7orKi",
-	"uFJnE/gust/26LfeE5lVWTY2x3VhCIVW710h3sl6GUa5aNS7yiytWMjz3r3nRnto8PDx4cHDLBWWaprl",
-	"UcdlabH3WaXqUhT0XFkAV1VyeiHmylp5rpgJL+SqNrIUF9IKKS61udLirNKyWQmiwb5xc//puEs1k8ir",
-	"ZrK2Kgz6zJhaSc2jruVKlZNZVWdvjGNBv0DndJLNopoKo8XVRQU3bRx+VdfiTInF8qyu7IUqx+Kqchdm",
-	"6UTxB+7m/snzp69+eHZyv9gTxb8VojTKCm2cmEs3vaC2LXGNM3VeaWxBFH/ovbJ52D2b9fjRowePxlsF",
-	"DL8GfuSZZXiK5za5usOzvWSUnPSbDe5dNVUoh7XPfqc/PvzDDvszbPRHq+Jpr6t5lWHj38v3cDkLvZyf",
+	"7P0JdxvHlT8Mf5U6SJ7jZP4QRVKLbc6Z8zzUlugf21JEOp4zjl50EV0g22xUwV0FUYhH3/09d6mlG9VA",
+	"g4ssOZ45sQigu9Zbt+76u7+Mpma+MFppZ0dHv4wWspFz5VSDn+S0niytarScK/hcKjttqoWrjB4djU4v",
+	"lPC/7o3Gowq+/HmpmtVoPKJXRuHt8ahRPy+rRpWjI9cs1XhkpxdqLqHZeaW/UfrcXYyODsYjt1rAm9Y1",
+	"lT4fffgwHsllWbmJnFK/3WEca2EWqpHwUbx8JuxyeiGkFcVyUUqnJlOjZ9V5MRamEUVtzitd9I2Wu2iN",
+	"Tb4PY9s/fLhxeKZZH913cq6EmQnHiwWjePnMf3P8+qW4VKsN4zHNNYczcyoznFe6XolGLepqKp0qhdKu",
+	"qZQVVxfGKlFY9XMhKivOGyWdavbE91aJyglnxNTUtZo6odVVeGuhmsqU1VTWdf8ccCDpHGammUs3OhpV",
+	"2j1+OBrD/lfz5Xx0tB/mU2mnzlWTTEibsocG4RfhLqQTjZqq6p0qcW2B3pR1fePC9q61tI2yy9rlx0K/",
+	"9fXJb6a9/rFRs9HR6A/34zm8T7/a+8fQ3Rt6J3ZvKz1VPTvrN0Y6oDNceuEuKitc1X9GqcHsDsEBugfv",
+	"jvqXw8nmXOWWQ713tC2wG/SUmBrtZKVt31i4sWvty1K7qt6yMGdqZhq1fU2orWusybSulHaTqoR3sOWF",
+	"dBex4fj7Jo6YaddorYAdTC4r3dc4/rSp3U3U9tT38Ddopd1n/gJIeVt4dk/AObhSZ+LCmMsvrIB3RWVF",
+	"caXOJvBdZL/t0W+9JzKrsmxsjuvCEAqt3rtCvJP1Moxy0ah3lVlasZDnvXvPjfbQ4OHjw4OHWSos1TTL",
+	"o47L0mLvs0rVpSjoubIArqrk9ELMlbXyXDETXshVbWQpLqQVUlxqc6XFWaVlsxJEg33j5v7TcZdqJpFX",
+	"zWRtVRj0mTG1kppHXcuVKiezqs7eGMeCfoHO6SSbRTUVRouriwpu2jj8qq7FmRKL5Vld2QtVjsVV5S7M",
+	"0onij9zN/ZPnT1999+zkfrEnij8UojTKCm2cmEs3vaC2LXGNM3VeaWxBFH/svbJ52D2b9fjRowePxlsF",
+	"DL8GfuSZZXiK5za5usOzvWSUnPSbDe5dNVUoh7XPfqc/PvzDDvszbPR7q+Jpr6t5lWHj38r3cDkLvZyf",
 	"qQZm35grKypNq7DhHFGDWXJ8tD8ezalh4Or7+4kQcJAVAmozvRzAhuAxGI96L+eLGhqRi0W9ujWGk5dC",
-	"/gYTFwYuGrxZ4CnigzxjUVkh6xp/sIMlkvXuzWxSV9YprXqYnv/V811p6asSxd/KWQGNCqlLsTCNG0dp",
-	"ef6Lc0duuhAH33zz4BZZtJn1iG7ptuGC9XRpyl27/CXHxRaNmlXvw3Xlj/M4qDAoMZVlo6wdi+pcG2hP",
-	"TKVVe6L494I4lLJC6pVw6r3bEydONo45VFUeFWNRQGNHBaoa3NYR8nmrZDO98CQiHd0Fe/TCf/5w/P3z",
-	"2IF6L6fOP7dNwfplC3dZXx3rpFN9TIR+HCwy4Cqe4DvUdKPkfMNVQncH/Z7QnlXamsbe/z/3nZovirWj",
+	"/g4TFwYuGrxZ4CnigzxjUVkh6xp/sIMlkvXuzWxSV9YprXqYnv/V811p6asSxd/KWQGNCqlLsTCNG0dp",
+	"ef6zc0duuhAHX3314BZZtJn1iG7ptuGC9XRpyl27/DnHxRaNmlXvw3Xlj/M4qDAoMZVlo6wdi+pcG2hP",
+	"TKVVe6L4j4I4lLJC6pVw6r3bEydONo45VFUeFWNRQGNHBaoa3NYR8nmrZDO98CQiHd0Fe/TCf313/O3z",
+	"2IF6L6fOP7dNwfp5C3dZXx3rpFN9TIR+HCwy4Cqe4DvUdKPkfMNVQncH/Z7QnlXamsbe/z/3nZovirWj",
 	"Azt2dWFqJaiHPXEsavVO1bRGlRVGK2EXcoqSRqNmSwskf6amcmlVeOoK/pVaLLWyU7lQpSj+TwFPmXn/",
-	"sdx8wzzc//bxdh7OC7Odf/H8WhxsUUvtbu088lDMbGaV65GW+Ua3RNvSiVpJ64i30Yt9i8XN3kTd4wFu",
+	"sdx8wzzc//rxdh7OC7Odf/H8WhxsUUvtbu088lDMbGaV65GW+Ua3RNvSiVpJ64i30Yt9i8XN3kTd4wFu",
 	"UnPC+HBjr1SjhJxO1cKp8iOpPjzITSrHpkHeuRrilJbaDSA4erBzZU7nyg+oTW/09I4U58xiqFhxDVHi",
-	"cEdR4gMM3i6MtgptXC9Mc1aVpULLEqinSuOxALmhmqJV6f4/LRmehnHFF7Kql42ivtavaLCW4AXdAEML",
-	"ArCsa3OFWxKsWXujD+PRD8a9MEtdfqzhNcqaZTNNRqbeV9bhWN4QY/14Q0ELjriSVjTqn2qKcgzILtq4",
-	"C7idQUeaXkh9rkoc4Kkx30u9uoMBjkdw599f1LLqvN8l+PWpGCPmIDXMZFWrUqAN0opZY+bEAVhS2BPF",
-	"G+Wa1b1jYF6FsHIFV5bSwhnhmpWQ57IiovhRy6W7ME31L1V+XpN92qhSaVfJ2grZKDGvrIWdMo24aow+",
-	"p7vdq4ywl0DyF0qWqhHFf907ZhZ5L2moIFkWHgQlJ1znngnhkvwErX9syqysqPQ7WVflHl0L9Dq0DhOx",
-	"9ljbKxKFFg2ca1cR15Hhe6WBU/08wvM/gs40qisggKrR2y5zH4/e34NX7r2TKBdaeJd6OeYW6NMzaoc+",
-	"vOTWPoxHZ6u85sCnnq+FUk0rWxl9JKRY1MvzSo/x++On34H4puhTs6wVqoJSOHOpNCoZ8MNM1vWZnF4K",
-	"q5yr9Pne+iUFbLquK6umRpc2oS26EeCBq4tV/kaJt8/PMJ+xX85Om3HxzBlwD2iTtuVZs3qzRHIIt96v",
-	"rLBbvDYqp+awtL96n8DRyC7PYM3O1Gg8mqrG4dmg2y8x+o0Wy/niYBSMZ/GKJC1oVMupuqr0+f93sL8H",
-	"/384Go9gHeGnSitxeCR+BRoYw43wYYTXZzVF8867+/82GkeXiu/rw1tqwY6ODscjqyxsHEwDrkYe9cLx",
-	"d9yeRelrqacXanqpSlTRYL5vx6Mr2ehKn+OnD+MO3U7BbrRcbDs+J7JWT+lRb78ex/Vdk0eCDMCPsMhk",
-	"ljVwS0uCk7V7o/X7PGxVjqZnVWOdKFB6KKAlq+xYWNOgDLaKWuDeKGlno0keB/KdsXb0IQxGNo1cwWct",
-	"m8ZcqXJ9NHGKs2XjLlQjWhuzNmFrgohWNWwW2xPHZxbGW+H3jUIGq41WmYUBPnFu7sG39+xltbhnsCdZ",
-	"31sYeKYhsgRteamWm4e81KWqq3eqUWWUaluKNGsKqNC1JjZmKyErcXNjXTrXMyXKxiwWqryjyTUKzqkq",
-	"J7WauU1z9A92xXYcpnVyJc6UF9BoO/wKzA14nPAAjsXULDUQ13IBl/bB/nh/f/+upkZHfsOUlnWYBvTq",
-	"mkqV/yH2gyUXD/1XyM97zlZkJv3d+GeSnpir9LTZ5kgbGu47IWdK2KVdKF329eF5XH/jYKy2KH80aqo0",
-	"2FtAtG1ZoCONKl2pEteNzb7tOy3peY2lrg0Bvqb2ywolWUH6SImiUdWEI5WKTywsthyMnl+tXaxdthQ5",
-	"+q+D3+rcsoEQIhvv7mRYdT80T6LJANbXZ9sd/YYkLZSZyrKis/A6uZPYs9Fe5D9X7xTahMxMFCDLgm3u",
-	"nWpgDt5MB//Kup7wfAokhuK8McuFLfYE6vD+o5hKLS7kOyWkKPgOLFpK868oMo+ORsnlvfcPPVq7QZMu",
-	"t3vk5nOjaTXoAt318oW3aAr5C5J0J2Rl9BirGoPvwz/DW0+xlTUaGs7KEtcDa/UHoMdvsxjgCPdGHf1/",
-	"iwFgzBuV9d4TxwxLsHZGgG62LQk4VeKeMdHljKHWGbhR+QnuFkVoYtHoG4RT8pUV4AT0svfedhtaz5HC",
-	"3VpXRuYKVnQju+RHLqoF8y48DGQdWJAOlltqb39aW8hweW1aye8q697gg1125O2ezF/8BN5unrldn7rS",
-	"8qzOST8/XSgU05jnAn8GPgzbIVCtVORZoTuED88f0Yuyh646Oa2LP+2N1n2uycnaQeSkrcvJnL3UTH7s",
-	"4GJR7x2567w4YsiFV0vrgh9vXdkcdoKdcbLeRECevQDtoKMjRzCdXfbXCDU+DpvVv80omK8r2yFyzCvb",
-	"qS7HNzpcU1VdD9S4oaOTpBH4/Do0BJ9+wsY+JLpid3FewM3FQqFXReZyJS6VWqCrjrSe1I3h739RKhB/",
-	"LOyh1EK9d6AT1gJ0bqVL4CFGx21HixPsgoT/zlDPpA7zBNoKYlk7u4lm+2vmZe/tW3uvT9F4Afb6lrRH",
-	"1oXI6MF12qeEwELxXO5Ozu6/LliSU7pSVlRuTzyfL9wKhqANPRD9hiV5WfcgrFIb/L7wCtIcNQxRyKUz",
-	"xThpMHcNsUkgN6Z0GUUasdF7n+V59PD1Ac3vQtW5jUXPmQ36BqnjqYTtuiOOKnC6m1Wf5D9Qmh06me4t",
-	"Q67nNJAj0v44RovSdjClxAPfz6beMEm12RQcyz6vvlYx4sZb3ihCpkdz2yzkQGNGU8MxSmdq5nOlnd3L",
-	"upTSlcGhciebp3mCZsXs/dp4gQvcr6jhHDErXFqHHpK5crKUTo6DuvqVTUyQTFZny6p29yrNrQG/wGfD",
-	"vGQQmzz/5y5GY/DuwkywjUlr0zaxf5iZfdGY+dPQUPjqBbWIn59Asy/16G1rTf4eZcJEfwDD7EhqjVSG",
-	"GzE6Gj0HGZAigMS5chbZHQiDbBLiGUQ9KBoC0Td4NDrcP3x8b//Bvf3D0/1vjx7sH+3v//cokUsP1zWU",
-	"HsKxHFBSQMvFGDkyGxLIPC+dUO9IddUJk15aXPshnsu8efqnC3CglHQBksqS5WZh2TL8gFepX8yrbJDE",
-	"G+WWjeYwYk36umFTXCqI2z3xEnmYRkeUNhQXkr1Sh1lrdjnLqKBWOpFQLem75wqi0YHYJtDoxOu9N5Lv",
-	"Krokhm1iovRsEfH8k9zDmMz5fiOjhE/bt5nV8LHKCIDXEbiTFrdaR6jZzaOzXW+D0RaDtVzqICCfQ1md",
-	"o81j9Gh6MNtXj+W3Zw/Kr79+eDiipzJuhINRywnAXDdhdMmBj/6Cn/2tczAO9gt0RKEBYwzWLrs8G4uf",
-	"/4Huh/9nef/f/jF6+wEcbv7Nw3HO8oFOicwodunkH7pjS0knsc1Pkaxu35kPAXk+eQC1PFWSbus8x+se",
-	"zORQKyfP87zy+ak8J5t45az4ZWmcsmMKBNMlMtGXs3vfowR4k2MZbIyDCBtMjylBZrTJwKZ2PCm5tmy4",
-	"+oe1waLCAAsNcz270k6GkL7UPLKJI603WkunrPPsny0wQS9D0iUGr97hX2zt3xMnsJmVw/08kzayWtp6",
-	"uX5ZJVw9tcq2x/QmGu5lowT6l8XZ0olFY87kWb0SpUHbS2kopI2uJgoJEHPFAT3XNfXSNoxT3gz7kTXn",
-	"EgGO0/O2hQ0eo/GkXGfStFblZj3ZehKgeKq6UbJcCbe2idc6r0xI1IGPIOuXOK5xTPPJS6lJDbPVmrkq",
-	"O13f1gEH3anS59E7sam91/TwD/jsYCHmP+Lpodmx7aJqNrmadjih28/TNUk/Urwnxo1E317LLXTPRvKO",
-	"zJ8wDbyEd5L8b3SZrl2Z7bF0d+HlTCwaZZV244Qyk2hbsdS1spYkaXb3rm/bJrt1S4DfkvW1g+SavUuO",
-	"fUyr0XTgx1suFUF6+LzCoJ+H4vvqyXY1Oa8fw9iBb92TdnSUkgj+Ak1NXRh+8vMbQ0E1W31hvQR2mByz",
-	"g/8tBLCRsSTOF9L6hDN74ie4vffH0QMDLCyeQE8UPiBvqzsmx2Py7MJV79QTqTM27LwgSzR7JjUGSU4x",
-	"bbcTS0GxckuNmWQ3V8S5D99vVtpqvZVhwmVl2ZC22fEC85K1NexxKSkPmS1w3k/eo28raXt6py8233xP",
-	"pD6Fxz6MOQZ7nYMkS0wjJfGQ/GF2+EJjguL2ODf81T8d5tdea1afk+XtoTLTnPIitCf1F45woRhlpKkK",
-	"ozBnlSqPhLQCdqScVzr40N1FY5bnF6IwVTktxhBWJbUo5KKaXKoVpd3TexzXrM+FXVmn5pwPr33+qGtM",
-	"LayZXion/lhMHfjPxHErahbzSKU2ejU3S1ukJj1obDQewShG4xF3PxqPpq6Gz/6doRGVsEY/UpP49ytq",
-	"F/8+XlR/VSv/6amr/Z/HsRdYZ1inH20u/LMx9VYSfGNYrZI5HeFFoxSnIb103vykZjM1DY496GSr1T+J",
-	"+td6/eEOEaZwDgbNnDi6LJX52d/cHhPWMaewmlrZiV0uFhjV189P4HCuiJkrPTPNVFEEPhjxwFnjxpSd",
-	"VSB5U8THmRLS2upcqzLHZXrcld0hZVeHSGhtZbZxzsRfnVFviPVs41WXanVdXlWVbZpZNGYOy7u0uaf7",
-	"vf87kD+uZmZKdU3b5yU1gNEQBXxVhJSxqlTW8QPzwVpUOHjXC2bpiz07DbnTM/aLOZN4dGBXKksiZvsK",
-	"r8L5xvhKfOLunV/o7uKz3r5jPA3yPvaTd1blCRSMwuqaEHo3BwAFOr0EBWm3EwDvQIfeRttzItZEZVIT",
-	"zqt3So/hw3xpnVC/LGWNA3j5LCZQu4u9j3143qgF2I8pJxmfGaMNi05PaZgpnhkwYjXKzwPGa7R3eVez",
-	"GTp3fWQiLCpHxux81Oby/Ut6npIp+cPBOr/vO11hSm7HY6aFQo99XVknGgXRvKy7rJ2z3dI+01k9OMxY",
-	"Hta1wq7uh6foRE0bytRsnxQbvg+Uu5DWXpmm3HqP87v9R/fmlzY281u6sZdl5Z4TjMyNF8e3tRoe0fWU",
-	"orlC7PYdhnMN927FeWwIulq/BlO8ri4uVxQuWvhdORZ5I8gtQWFHqXYxZrbddmmDEgS7XrZHlxWXeUyT",
-	"ISpmVMPgNUoBzNwlr316oJ8A6WbIsBPgHQ73kaKBY2MV+ArerzxRoCNrLqcXlVbCXiCAR4yX8jTV1sFu",
-	"YvDuQR9LUucg8BVU2TFnjiBDsmIu7aUqWyOTolS1cmw/CiMYHY0gpW/vjbz6niINdhnfosqPDqgj7Dqu",
-	"dHkkineHGD/+AP7rHa8E8gDc6UYevE8bbIFp6D2WMdidmKjuDX6b9ytE3l1JGyLvbmfLMLNmcwbPgixT",
-	"TGEhxKyyCP+1EnY5n0vImbUdArOVPq9biHHXjhZUTZPjST9dkJeKuKLnOoZMLJRechMqmpnmSjYlwDj1",
-	"wmH9170X/in4q/BJt97rRZNPEra0QcttNbvh4HIi8o+6+mWpEraMO5QXhG8A/LfWWAffMmtF/3WLQXN0",
-	"ynI7njxEKhCx3b1R96IcvlLsUNpsFCVarqywRsxk49MIUBQyGo3UHk6nI/7skjZHrQ4ZyVRy9J6QGH+8",
-	"XNy0a0ZXHAyNuJtOZFUGH+i1sUgJXi0zTRm4ik8hD0zj6qKqVXsveOdarNfjnVybl/QhK/7kLyiJdnCj",
-	"25IJxRiDT3ASzZ43D/3q8T3waROyaeAEogGYAifM9NIHaHuCHIhesmaH4Cc5INfDoiayVhKNywTUK6++",
-	"6YHvLIgNFxyEmuAYsHgEREZxB5W2y9msmlLUecG+FX6TWfyZOpd6jGEb3hMOR3WxIL4P+aitABO+aStk",
-	"ZkB+ZSffzxu6zSUsJF4gBBdQ4R88iKH2bViJV9AS/vXCN4efnvk28dOPvuEP49ETOb2cVXXdsenwaI4Q",
-	"isVNL+DvR4eYiuVxhuDjAbot6GeKSz04vLf/7enB10eHPi4VUGBGRwdfP9gfMzpP8ujB6T48x48ykNWo",
-	"WWpNEyVUngQyiX03oYXDx6f73/gW1mxPW+7uM548397Z+8WvxBrcTchYSKO4cQZzVN4a9Kyk0sEQXgK5",
-	"c9K6yYzhKvLaFm5BwNrAWQa8PHLQejwO7y30aczg56HRFNnpht3unW9M+GGCfvHm1fdiWsuuoNo/wz6o",
-	"qgRIxIbs7IBQReE0Z0ppUIWmytrBS7qQHuVmnRCkYHKL5FBZcSWrXpiLQPK58QNji3thXRyrnxr6d0hl",
-	"IwRTc47a4JlyVzC5Ak8JZ68ivRfDFQA6bWu2NOrMZ3NT3s4YxWdgXu/4+reVvrQDlzSgeQ0bV8Co80wv",
-	"nvHSaBUZ4DBu59nWm9CK/+YZteY/Mh98+yHyku1obXxqnGiULG3e4+Z9yNe4AAMkHw1oHEDLqNFxxFzz",
-	"pzG5HnCDc1ehn/FrhPDu8PMtjHc3rrrp+Nbmijw08MieODV434Hmm6hIU6mnCv72J24sFtJSOAZT/9iT",
-	"Ph0Daq/I0ubmAJQd6bQnNuAURcPSkwnBpI+Feg+XffVOZQEOIQrpKysKDrCYSEhah+n4NBZPZinykWgz",
-	"WtmoKD7ECEaLQJVm1r7G4GHyglR6Wi/LDn/sn/hA2REeM/PK/Us1Jm9ZpNXeEiAVZA6kWt0bP3qpFm5S",
-	"G32eh56ECA1cI2CzVtCDhG1maZ0vlVoQVaFXaIVfwkeKtbiRVnODsMvOmm0POvSxKwn7TFPYEh9+tZh4",
-	"w+PbDZvcIvkn8jYyLHyc05eb0IzMluQATXm4dY292p0zm7Ob2FTleSZJ8NOnHPT5JRnqa+vm08xO/NOt",
-	"RIFcjiDyLHxHVBaYZgXOHYwwKo5A22SOOaGHAFgcgvOKIwIm46xB8iIs2e1A+YNKv6sao70APqvlOYDw",
-	"Ed4ZvY/sGz93WiB2i62jd57sJameJhdVzC+kNoaKKzgRyCU8fv1yNE4+c25h/OI1t9sDkBBi+cPm9NPa",
-	"SbJ/fYaxNCjz8YNvHo6HmMpoX9b24FKtbHK3KY/QXNDzewCKvAe7ySyqaF98ZIQjfyf9wkl7QOn/jv9X",
-	"UIYGHFLcLjZpAy4d8XqXtDGO8asquFwYH6WD9MK/jo5GF8uzPf5hb2rmR4CdPQrmWHjCQxv/2wjlImcg",
-	"wpaNNO8edUB09g72PNobRMJKXcKL5ElON+LRwWH/NibtrbOPX4zNZeX1ppQH9P+Qrs1HMSAooH/dR5yp",
-	"uXHwiLkkXPwtIY2cN/2L2USXpwz/055IHtn2WNONjnyZBuqLKjClNCH0gX0Xoo0PcHN+tuZq7zt5HTEH",
-	"m2lPO5qqegwVGWO568s0wXiGJO++tVlCam2WerpTWj3o5pd9Xr5W4x73uO2wHOChR2MXTaqfQn5ER3Eu",
-	"QuKT7uCNxaTY4DWzT58s7erUH+xOsP8qSyhvpEN9RRCGZlshMMuzOtEGIlCnt8LcVnu71OFwZtGuxbF+",
-	"kC9kn2ms9fJXVuCjvmU/qzF5N/YR0W/gDAI7HcYBwwKOeWM27ubNCcu3dAPaegowbnWV4827DSY0BLFS",
-	"2YAhJcvVtjAh6AoFMeD00bUKsuxiUCwQ9TIeMuMXVXDTtSc+q973aC50m3tPAufOcCGI9/1AL0wXG1xA",
-	"M8AGx+Sl5/oc6LjXh9pzLUiMGVcl1yZh/Bryi89ookKeeRmNqjCwz2K3q8I66ZbDqeGEHs9Zw5ZpEt48",
-	"RBLA6m/cNySwzKbhJG2/4T/QljaO6WtwhOMa0WRW5tzDsnUcUlZNl03lIImi8LDsFj7w+lMISgimsnkb",
-	"fTZC1Sd12DDBpBxHkmAhvpNONaJRtZJWWYQpkmUZofeypttrbPN45CpX91E6hs+eKYFmpc3EnnMf0gL7",
-	"LsaRiMLeb6SbkzClNWkzkAabK6sZ1ofxB+dC2j3xCtjUVUWVFGMqFj5LCuQUwY0wo1tNq1IxO/CaJJFc",
-	"atblJmAqxOAGapZhSq99k5E+fdvhmx9DJ3ElfG8fxnwT5wL/Lid5n/EbNVXakc/DGSGn0H6tQEoPVcQC",
-	"qo88DxexqTGOf6mTN4J/JE1y47KVSCEpEvh6fBKGt4i5knbZoAdu4L0+JE7PF1fKxAswyhs5qeqKNI/o",
-	"uT/49hAQwfe+Bg3vwcNsfGHuNjheWyvy2cRFrbTwazFsojeCgGNM5w1uQQo5rDx0mzenzJZ1TWPHQ8Xt",
-	"jJP8eIabHKe4xsaIWjbnClutHJMQqzmEhMNJ/diEk5dKk0xHljIFTAVt0fgFY92SB3+gf6vSGyYbCuLt",
-	"LglXelZX5xduQ+tIYhBmAPxjpVx6rnpgOcFUvo1D/1UtHJjea3Me3Mz9UG8xuSV1Zvrnoy/zGA3v/GgF",
-	"ArdpnNI93vS5fD/B7emvH4M/ixqNUn3HPETyr69EL1ihWW5a8xBvtrtqAzagqcmYll/zL8g/fMb0zizk",
-	"+7+dnopHe/u55exZymjTbnONHqAGfGjSoz+eVP8KrKjTGvAgfKuzTbyFlaVEjIEHjkaBb0xyh++EuJ1A",
-	"D12mm7FAZ5oFp0IDg2mki54ENgXSfW0vmkpfdqO7+reYhmb0pKzs5Q7LHV14Rgt4F2P6dkK1DL03bBDp",
-	"wGI35spdtPYHr8rAqCI1ix/UuQQvzdou7bocjeLbYjNySHjKm92RgzgFN7leuj5q7CkTFsLT+LjErHFQ",
-	"DOGb5PQMjEno4tavD6a/Vnqb4nlQnNWXlvhb67Wf5XY8vzq96bDpCyxrldQZom7BzJFOpe/mwyg12AMs",
-	"cLCZDLce2I5UnvojPcpmgqzZBZYnxpXchlHEgC9HxK5bpJYV6LHX42neNN6XsFKcSV0QDEFMrLfJPoLP",
-	"SOlywquXPAs+AEa+ybBWL95fVlOwcp5JSq4MDa3L9Klc1ofo7iuogHztIDYUkqVw+6n8cGUjjkfxCwdM",
-	"YIxJgVtKhYe2mIFjZhtVXOtqtOr9IoiH62PU+XovsKJcJ7OywjcBMwF1ajt4SD/wcO56wH6ceu8wkwYC",
-	"3ajvUA+AgeU319NMgSZyVnD4LQmp51htRgdj+IxtBc7Ho6RIUkDIf7yOkP/Mu9YQAvVM6l65PwTDeOD8",
-	"BwePHjweAp4fIrN2qQuaHv0QpxtoZNtRxRit9Ux5/nZ9iH0xmD1lhqLyfYY7hpGKpkHBMQkSyV8/28rK",
-	"+J5YTe9AeVPkdAO8dknxOdVc7Yk3mMnSeoZTtOYDYgv6AuTyi5uU9OsiKJZb9/k5+KGewoOw7L5K4foq",
-	"JWbMzdaaKd0FiU0PG+2fxDPlJEVgybp+NUNEy+2UifCVHe7PIZwTNnVlijybE3EYZaWQ99zSYOFe5JbE",
-	"6x+fvHn+XZ5uUBBmwXWAtEuPs04y4PkpTGxWTbNS4MkSF7FTCjl5JQ+uC8r9BCPJepR+D88+cIwUZJUZ",
-	"Hgsh9LuAN5p3sk5ZWUeB8GJLf0p//ygulVpIGPj6QP6q1OIe/pYbRISJJC2hrCwiE/TwiaRqdztT48hN",
-	"F0eE4brv4weyinBqCsgcMYjYxlid7BW4UM1WPNR0KTGlxb+SR1jiRye7hvYuF6rxdVTWW4UaDJM+fPvU",
-	"wAAPJnaFnOLf49j/V/vm6GNFCb231q8785TyOzs1Xmcr66ws2lJfQHCMat3yQfT1wqL/TOwxSsHB6rpd",
-	"II4rQd2+akrVtHtN5fNcDOEdjOLEBWblRyHrOumfPhnN2POsv21o8cZu0nBZfLwU/f7Iw1P4ulMu+fbD",
-	"DhnP/u8ek6wbYrvKqwOgIWaG3CzJJit1MI7jNYm5inNE2pDCs8YQ15lUpaPAXLNQ2oaav0nI2PxGMbkD",
-	"gdcIRowezi5ZWqUrI0ZpDFjsi8mxZAaojSVzFJWB5mqCYNVdKxki/lNgkRBhHbBArhRCXnC+yxEU2Ncf",
-	"wRYJqr6yXr2j2EgvXZ6ZcnWjpbydqNQdhrhz2OquBaewUh3tXcbZk4xsLLAQT0jnEoXf8uIGS9oNTlhm",
-	"4e8zmDFPidOaXM3hPt9VenlWNh8xG6qBB3D0qe8JrPrRvubD7ggl4J1qZO0Pv7JJIpPRaHvkNLB1aAJI",
-	"H91emAujzBhOkEqE266pZZwk3HGCXQFLX3BNGeBDXN9BlEqWolauk8jdknJlOeEn1gf3LHmfuD2vZwdw",
-	"AL7y9ZjqMjrY88LjdndadIYBIxljLyxmtlROXBqKG1nW9UARuSct8tTXc6UCmpRXmJYzigl4jbKmBncJ",
-	"SkzZ/ca3J9INFyRjkG1f3aFOHJd3MjKF+vd3i2Jh5rQpaU6KUjp5Jq2KgY/+0rLONBSPrOZoeIIfRPHq",
-	"B/H01Q8vvnv59FQ8eyV+eHX6l5c//LnAKOcVW1pBZKAsngIoqbihRXaLz/L6Hi4o0b69siXzjr/Cw+he",
-	"dGrDaPhIJ2gkvIlUfNcZIUE8UE2CCYHHAReIEqG0ukK40cGqYW+mQ7/TEJ3vG7wRWe+8T50f7orY7JzE",
-	"OV/PMUnB6bmT7v2WETG5dZiWVtkjklUIJgf/ekgRShTrXjCu8tqlkMIu+dbb6clA09E156oaWKi68p2D",
-	"ADW9MFbpvji6PieyXzLTeDCdYMbhPTLNDn71ga5RYxOmFLoeRwfpMPr0R3SgvcWy8j/k0UFGXn+G2c6b",
-	"8ZDtEOXcSlvYFpWKLCagU7IDyefJet003QyefbJmqdZa04ukrKLeGu6W7qTyCgAvxHbP0qD1/LtqzpCa",
-	"jM1bIdG838ob6eaTHrSq4h5u85xsqCfo0z8MnFcgVgTjUl2/RTYZKG/537iEf+XLY30gsOeiAEEYE4FQ",
-	"hZzheBKRTYAEjxd/kE6tL5aC4kg7sI74x2g8ulJnkwuDyQaQ1e5r+Q0LqoMxP/EtwYef1NlfqDH4dFJp",
-	"/+cbbDSdb2L1aPkc5ZVceSQS/yxMG6z6lT7v1gRNxWCMMEQ/BtgjYctICuGIN/Y/os9Pl2fQS+vubJba",
-	"pjesL5FeES5m1A/maSxXBTgohJ5Z5sYdnSlerVBU0oaUWODgGzykMfufG6UPsEh48P1B5inhOcehDA2L",
-	"9EONAAHhq6dpj/GoU9fJPvoxpFvLg4nN+1GlJIDHfZ0CYFYFIsbgjV7Sri9dXHe4pWj5aOkgdXHZnKui",
-	"5XteW1fYJ6tcIZYalTowICnZ1BUm6kD3diysiT7ZtiLoIV69EhUBU7tyNpMlRiRxIhCl3ZGihmJwRu1C",
-	"YEYiSDiLJB7EXqiIaGOuQL+KBRquQq4ovMS+Vg+2A6dmzUtPS+slGLI0oSqfRkLkcqX+AwaETYbYU57e",
-	"VOq2H3FPFKVyaupiZai5vFSx21aNyveqFEWQw4oYE0ODAy84Dm5NFqM6FOLU2xZt9d5vJccTMbOkTltn",
-	"y1u4YTmwGnJzTvUFCFMCNrkTljAetec0wrDYCd+Z+HOdfILf0suKH2h9NRiUvzL6hAfsP5lF+PCaB+9d",
-	"mzQFfpAmQh+e6/IkzIa9zDinv6um9e1xWb4IM/EP1t2vjsvypD3D8Gjr+9a5v7l52rd0kyyeCHO1PpwA",
-	"J9yDMbw9cCENiFp7eiN6cn/hgTCA3HzAAPMdMpIdS6h4XQzuVcQfSXjScMUMnMIDctY256t1QfYf/fVv",
-	"h99//V8/PXnw388e/uX0OPuOXuR0whce3vJynDDPA/HX6kkYi1zVRpZp8bOvrMD2UCN5Iq16/LC1BCBT",
-	"XxepESNgbJfr92A14sg2Aj99Zf0EQuIAalPwAe4IacX/PXn1QzAt+/kQR3XNUk8lBxk9fgjLMmiiLJkP",
-	"F7BjkFDc1vUcXLoXOU2WJ3iEsiuV9qv+pco8whQpNZNBFH4VZK3hdN0oX8I+X9l2O+XFWumLxpTLKc+y",
-	"MVfZvbfVv9Tm6GJgiLVyKu5/qj7vpOPUZiprrpLOhKJiFpxmiuIchF7HcrZ+AgMWulF7l5L6PWkSfFjo",
-	"SPy8FJt53VOPjdv1PW2BzE3lrsRo1ijEu47aXjnAt0idbR7niapVT5Tl8wolvqIqLRmNZF23ER/aGAwY",
-	"APnzOm9cLwUrCa5wnXA5hjIH7//44XjXoMcPG2d+48s+NvWxMXOGgOGUHb9HKK17K07pZ2pqSlW+7rsP",
-	"jsVZpSWi8OITkeufLGRzCdgrRElTc66BiXqMUjx7dBVg9sXZctb66StLxVc9/KtesWLiO0Kit9Df0yev",
-	"3sRgIPVeTh3i8SoxlwtUwmGvqC9pPWzXa8Ai6XuLBHqYSKglAq9SzKrX/+eQbriQjYWVbyBajnOheLm7",
-	"2CWB30/PEEP1n3gvjX79x8j9Y3R0eLD36MPOwJjJasRIypI27Yao1vPclVZYv61gaV7wzsHfMCm2Odvz",
-	"hZxe5lNi/7khYtcua3ayLM4mc+Waaoo5t3QQJzQt35f/mHbpv7vJzC3ul81fq4GosZin4GfXkIuTnRmc",
-	"rcwn7YS7v34RJAyXGDB+Im866uQLcwF73sxIv6dNYAR8RBPOJksMHxyXcs0TtDVzHgDpzj5bFy5Dszxz",
-	"s2V9a5U1mMA38LyTPkLgH5D5YiUepV3C7phwk8TJUAYCY4xH4wHKkQcotU7OF56kmNwwrYDY1ryylm2S",
-	"wT23UrIRgACMrC8AEaKnS9Ydz2zqAPKAqPzkjmUUc8ENQ0iMJrWVxNYs2m4UOs5vYi1XqnxGQlQHZLP0",
-	"3x4+2s+UwQqv9N+5+MjGbL3OeH2rG8b6fQzVvob2TKDk5PMevnXlUg1pGyydZ1F5Lj+yWp7XblM42Kjl",
-	"Xpi6bBlFd1dw+cdUZW2pq9JR9AWprazPGkF5i1pISrStK+v2xCsskwR/T0ra5gk3bwsGTvMQJHeh+/br",
-	"jh9VzcOf2gDcG2lrGHQPTmFNfUPOUC6De3L7ibMd9sD39c908vJYu3x0Wj9+G38ksh/B5V4ua9X4wRyN",
-	"fBGb/++AIs8PeAZHB3G/uJg0bdFhWFngd++Uvf/1/WltrBp9eDse8Q0wOvr5bVAW1utL76rwtPhRRukJ",
-	"vebOpE0PZeLWL82VRlMR4cJx3JW33MMREXxEWox1eIDQcODQeYIJ3xlpo+zC6HKQ4t3Wn+Ky5EmOQPtK",
-	"BjvLsPnFIn965CIUwsDbkS9LOktvnp+cYu2kdw88ZmIsytmqZEkLfaOKSUtnemKNOR+E7nYsFQyBshCT",
-	"5mMGCScEQwVKCJOD2FgVcJnYg36jUNjphammvWBL3B/LlxQBCH4Oqt1Vc57ZLVf2HMeY+tyg+MeeCvjr",
-	"wKkdzJLvn1ynBDgtfc8yQZFGOp+0lexzTJzelfWVHOHY2ptVK7swG7JiZEDrQscdl1iObrtGtdC1KbIT",
-	"D7pk5NgbkROH3Hequ0CWCeiayk34/llbYNNU55XeBKpLa4soacodRTJYA8cdIzQuVfJ2ECCAQnqoGkcp",
-	"A2OeLUVMlR0qYRjc9VG+U02Deeo9tBl0GxptyLqjQboLlQ6UThEMNvigebD0NvembI845pxq9AaS9GHs",
-	"CCF6gZG7dpyU6JUa2B06Hoh8CyiBTnVfGa+eO0HTphROzRe1dBRlwXAAONT26jEi7h9QK/Fh3Nen994y",
-	"U7kVx4Vs0b500ZbI1D9uZV71JV4RgeS7pd+oN3Ol4/XRWgg1/+X9hAQU1ax1cZ0iUxmwsXCMyVWPJxm2",
-	"3+PvE0YX7qeqZ0dC+qwc5p9LXZEFCRcQbUfONGrCNWcLPDkeliYBKMGnkKUp2YDDHusVF7KUC1e9U4W/",
-	"3riUkGycDx+mjsi2CE9bj4JULFTDCe2teOHwRqzXe92l7APvhk1Fg6agJyK+nMTDi6P1CBzX7hwv8k0F",
-	"DCWsBTK5q6ZyTulu8uj6NbL1bqMvcn3CLx5PYP3ybBSerGn3dK+c6uPiIUepb36V5mOZ4lcTGUmM9FnW",
-	"sPUeGoBsWh14NFIeYQg2p11tzIvCZ/w4o6AR7p+2JDBEJrV50PubFuxLIovR5MMMJxxs5N/d+0IDS8cD",
-	"RzkVxZm0aoLDKW5S6G9XVai9QjeI93im3lVT9aPNxkfU56ap3EXGVPIXrK3UBly/kKAoJ7CR9kIePnpM",
-	"tvCzabNauLz1vQUe1yt0cSYb2esqsshRaSp+G121WqnS47hzBUaPZpLP30FBpMfgwnODR1BRM/aXZeUc",
-	"h8JR5QEbygonsB7uApNcZHmvhdjExUUJ8wNeuZGQWpXKTqixic+f7lu9pE8k7FA31nCOF/6CNxtK9OI4",
-	"FNkNNdBhKvFeWpvA7qJsf+WINCW8P9sLx3y2gn3isMUU2+/2ku04zigeh80HCWoyPPcOsvaJqqs+jJLB",
-	"iBic7eyfHziUrjGJwDxGlUZ35oSlccWP/uxH+nUysFH3vGNIBJl7Ws/gcQEiO6AUsP+ImbpwEc65pvoG",
-	"w9DOUCMqzDEXsI4hTmPwPdBzO3i/1vc0Z3fq3bsB1p84pK3xFB0oFG/f4clvpoSXuOwdKiCOPTp6eHC4",
-	"v09xZqPHp89++r8PIIpis3WQ6iag1rAfUWfxby7DCK37MoyUIrcf9xyghfaD5w1o7u2uXmaipN7iiztw",
-	"Ul6G3CWH7nSQ3XHgRXCdVU08C/B+3vicg1pO8bTLZgUSxvXLHPvYfFqLbDtrlabyDQbXIDnsUVBt5qoM",
-	"nNaC1UynK6+8QfLWzVMJcQ3ZFHpcoe3MV/vo3E7JpgRa3XAo01asD1SUK7HUZPzpyfdaK1M4BaBkZHbt",
-	"05ArXTge+cJ2A8Of47l+GrqJ3/0ldBi/Owldx++44mH8IgA/J+2HgX2Ip3nIzlBKgsePy3lntrBH3gBD",
-	"rYxb9YF4I0MK53rzkb38OthivyFsz2eUec7rKSkl2MBOwkIlwxjCo28hMqzd4K1oBzEPy4OxJBHYGZuJ",
-	"jOwRKrHqc9jEIyEDuKX4IytcYJO/mPiviz8Jk4j7L591nqPvq7L4U5qzkIwlotIMO0RxivbJ6sfYTut7",
-	"8gy/fIb0H3/5gRrpblfZrCbNMmPXekqGYxaHGMsEpGoMGyOUDsIgwHipbqTl7hJ2kqWRi4SorQEmngI9",
-	"WTZUYvxfbWDhQWoz2jtgLd8GYxyu4tqvVRN3jM0H7DoVOr5bNehYtRDIVllfZdKmXBbjTXnqPgvpxkpG",
-	"Zu5+pzHfNg69dZttzEfohn8SUKL/YsuJo0ENge+IxPY6Sb5IZDhSokaL5XxxkCZDHI2mpmnU1N27MI1V",
-	"6zF8Ebt0k+IIWdWxIhpb+Gtjgzs16GrsE+iBRPWurdb1LE4M4YgkWmXsjMzoV7KFkunrnibhRvKMwEsr",
-	"h43l1fyQdLJ5T7dmuGx+/XYU1/WpdVcuKU0Kqz6gms3WXJl26apIdpuJ8iSd8DpVQmk9pQnBNzzIjexO",
-	"jV3Sg6lvoje/1HdEKxuB6/LLH1+5pfXfECQSjXcjMsSNxm1mAZo73a0TCKRRJbW/QS/fwVZGySwYtABE",
-	"SxZTOtGotEhRBHPaHigbRbS6mpv5AK4rLX2+tWc7u7QZAam15gIVEEs3uaW8UOvSezx/BIbK5aGY/zXi",
-	"Utqz2ix+2iRkcmBgZKqORB0W2agqoy7r8cQSzJVe61yuJBT621I5qyAvdATmm6+DMkUskUoLwoZk97mx",
-	"URTLj+UGlaMDUuX1JhIxL8MQkzmpgeFJfsPGAypXP9dlgDBdK7VkFkpHsMBZkONsJpg5Ip1FN9s2jNVQ",
-	"9WqAWwIdQ5QKMpcQzYURZN43kUSHBEZJWk4WYzc5hzyjCTcwwXPct3naTLhUcXfnIhpbC+kaoxy1UqWQ",
-	"LOsbPVUhTkVUVtDpzGzr7mb+dZhbod47EMPrvP1r0hcfkDK8UHBZG8yKVNr5qDR6fU88WSUhTY6cM7LE",
-	"4qeU6ecXJW4TrsbN9I4+TKiFdBfrU4Ir5cc33wn4lfwwP6mzE4C8c4HG217i+7CKN7hUPOptbLF/N7rS",
-	"DJlDvF8kxJ/8i0xJ8eBkz3Qw3GctuxHhkQ27fRXnpsA1CJiiUVTwIqRmaAVpW7DBVNlt7x/6H/p/BPQq",
-	"/kdQ+TbxP+J7JcEuI/7nH/p/7t27F/4HzxbeN8LDKcT/iIf7++J/xHGMJ+TQSmLk+PieoLd5KBO0aYRX",
-	"TxO3m+T6C6ZJXJXc5kLVdcSa4iBB37QfGEwNS5W12z/523ci/BRhGuFyQM+eH19MIab3D/j9aUQAQPNd",
-	"Mserxuhz3wIfqYnnaLGVY2848LkV/GjLexSQ8AiLwodxMZYM7CIzUt/fzDRnGBhGHT3ww5V1jaVaG1Or",
-	"gO2DS4YNhmqIqL1WWAljUU3Dk1PzLohOuNG+P23cBNHmqb+H3B8RclxXqgXQ2fXQafpuZcNJ9gwrPOfX",
-	"SjrkAL69uXIXppzAUJgIqMFHPBh4lkXm2qci0jvWNyFrLGQ6wXFaev3blBQr62E3A32BNS4+ecwXm5+5",
-	"WiAqikezNHGLYClruUhe9XBR/IsNt6SFQzv/yvIDvgUY6wQmk7axHnFKtyffUqkfnsbIWw1TO1tWtROV",
-	"9h1YJ2sVwVd8JxTHEb7mNG/tGrJmJ1EePjYoQaMLtbmoCzTmTeaVRcE4ncjZsr70kKNIWmE5shVQtCh8",
-	"TYyiu52MgLS+S+SbGWNV+xnc74DyIqeXywWMnF/zrRGmamzkxMwVAOsKVVuVJK3Ac+k7k9pYF1/jnPlL",
-	"NNYwoyZrkW016Iy5hH2h/K+KvE1cwC80X80rN2G4nHTx8AdoEzCDZbSTqvdTpcrYwHJx3shSTfyFlbYR",
-	"Aa2kHycdulpOL2mqMyXdslFxtqCjeCCGtC2iPiiepJp3AazBQ2UBfsNXrHeNiZ7slWosBw+XwhcRp5MP",
-	"1Ab34h7yuakqYmgqnrLIlCah0H6TnOYfTAv/jXQyPhOhDJ/ssrj1aZ0mGhFtJj3ByAdEYgRV4BtZICoR",
-	"hWFN6M7G9g4Oxf8kYM4YBfRydu8Ho5X/io/SXIUROWMmmK5MTXgmj2e+srGyY/cuhAfwlcPD9BVgjexg",
-	"jwsIvhriL4cPcSf9hM8NgWTD7xiwh8VXKCIeFNEIYtssfTgflnFORw8qp5cZaIMOv/Xs32Oew7CA9GE6",
-	"cywPi8vGWnqcG4lj0MijKD54edeLR2FevyxNs5zT037h5srJUjqZIFF5ApTO131CvGb8FmdIEGIQ4cuR",
-	"hC32jvpAu5MwpDAfP/9xEsfsxBR0bFWGa0OYpfP4GlbOgFJh8ZV0kVubxYLZnO+PAefwpYslHiJO4sn3",
-	"FQl6a3dLLd/JqgaYvNjjcQjhh4NeTZljpA1T0FkQCdgGg60mTqqOQBmr9k5YkF4T7PCRFtRLEILQKckC",
-	"StJSECgwUqQrPGAQUyoOYKdw248o8r6WC4IioUuYXJ7xvkS8vfRySxqMkHx0qfAfeFPA3ylbhwF3uDR2",
-	"+09f7y3DU9BwxMwhWSufR9A9efhIUGfC6fDogDTSZL/9AiB549hTvh8DWSeJM6DNjOkLZB6DUQZL9ZLm",
-	"8SbQBHzJhZZ/ILJIHjtJKIMebFEHfPUioRD4/INxL5hIkqZfJXQCX3+PtPKDcceBUuDrY9rc555YaCg/",
-	"Wj+sV4Fm4NMbJctXRDbw8QRIJ+KnwVeIS/N9JJ6kjxRpsVTfeRryH74zYXW+A1J6EygJZ0XU9CYSE40n",
-	"7B58fJ0QVSxubUp1asx3TFbJWr+oav/NqTHfS716E2mLngv0RQv9N09iNPtAZrxTCamFtfPkRtM8r3Rn",
-	"zM+I6l5HoqOuTlp0R9+9IdIDFftdvhB3tIKtG7tyZu4qpjKjHdtMqTjqdIcqmWernJ5vyFyY4oKCBL1W",
-	"XWY0HpEsBadLuSvTXMJJReo1zeaCiD2FqhkCaXNVOwwa3Lwi+EiyJEnKCyONI6z18JUagpOOO+sx0ntN",
-	"TH0lCI9F8jl6aaTlpQ+WoMtY6QpGizk87zIJNqGvybQ3Wo0KEHM3aLW5bqJ2E8CHL2RHPDWNrw2ejYFL",
-	"YQcHIDiwfYtRpdM6R/2gVnFn0vCvpIZpdFTiRyw6PuFVhYqffAdi9T2288bPHEyRfBNung4k9aRRdjnv",
-	"AFr7AlV46LKnBod/49AjbOXz9aP11Ab2sCZkhaIgfiqfw9YownurzTnlGxAAwdCDPTjY6vn7RS217IEM",
-	"R/eU3eb8Q0S5RpwrZ9uAKpjgTk+CgM5uCxRZqxlpPfwunCu7UNNqVtFp8sS8UiTjMEB6gwKUXTb5klu+",
-	"PTu47iZp9OfK9eBktOIs1WI4VZ44tdgaBEdNjsNCpzPI7RZIEFyc7YbB69cthpkdVXWeHdS27OveVIyl",
-	"rlyboy0117+bULbYiKtRjsYjeyEbHGGSS5YhjnxsBPa0PTvsz41ZLjLn47xTcrC3rgXdIdnJnvu2+yFd",
-	"8BFKpfwDenELDwq51DCRkp7I3kJzNT/jA7FO0lzHLv/b9vIeDJyNnSMWO3a1e9WPbYUx2HPtc707/Y2J",
-	"hUave9W0a4sPKVG/dZQd+qFdCxsb1zkpDkjT6qUnCszsTyhk6JPM7YUvwmSNDsTBFY+Wlr0DPhETixXY",
-	"IoD37bGhSoGZVS681SlgtvHzYw+kPwmfAUKbPoDtBrulfEXGADrY3/cl45LBSMK0SSrKwdshJyy8jKky",
-	"2GjelT5JCHnNKx/i1OiheBVBJGGByc0Fnp/aWMU58PRttljnIAaPe/i98jR8zaSDsKiZeSVwtYHsBZs+",
-	"cPGqUNJ58Kh9cbkbwXjUKlcugqJlbDLWAFXAe3dRLagEoHrPQbhIdyggEFHbW8ntSzBUDx893hpAyYTe",
-	"S2AhbDdQrodwQa+fJzpEBbFCCo683yWs99opK/GI5kVM2gg8iWhE9uieFIwVchY/Fu30jPRpo2SLdPCw",
-	"coYNnVd8E62tMQyVd+zmE8hKB1sYt93KufMhkikr+/nXREscSa0xPpI/TpfWmblq7sH3Yel+jpV8Rqk6",
-	"tlANOs3xB+S2Adb5aHSxuG/1wX1KJfnw9sN62hsWGl4utq3giazVU35056jH9Nb7sEvker/6kjLhbdvR",
-	"njCy/42Af55l+VrerWvtTPlrc7Yk1x3Z+BH8VpXoHECAPC8JJQFB3fb7K4ZvNN2k9oXujbgC/zAqUyH3",
-	"hYePfbETm+M0K5dksWvjHU8cxezRsoh/TI12jamBXTdy6lD8Mo2wCzyoksrHKk0FDa9VW2HLNsOKrUvi",
-	"QYjO6BK77nMHK4x2pzTX3ZrN0/Zy5C7Tv7HFpLucn63tZDuMXVyUm8QF9y767Sz1RoS+WxroMYLoZGKV",
-	"2fU66cPWLQgwl1VKDC9pAg7DnnhN7loK9iGgH74ryLvOOEhQjnbmiuFHZPcL5w3BJd00GjkMmFS3vgT+",
-	"ZV2z5TeWcMUynySIpJDGaSXFcX4Z7yZfOVn5TYfEP9gJCsfc4jPlY9Y4Qm19rmPKFISrZCGcEQf7oKtt",
-	"Lvx67bjdW0iebVPHlkTYv1TWmWa1fmyoPNzwg85GsMxJz+P+rnt1AuTasAM0l83l8OF9L5vL3OCsaqod",
-	"ZnlCj+cacipjxTohe5w4U+5KKS3cFUPLDQGfwIXjlsdhQ8KY/RJktxVh8dZ3NVRFHVB/dIBhjtD3vrIb",
-	"7G/4y2SIm43GjNzcO9sus4UoA88lsLWCoWIp8b1VA49NRBFSGmJ2SqpdGStxp2FWATSx6xH1fVLhNOgP",
-	"t6ZRch4rIppmHWp4UzACTfmp74M+vok90RfPQn/0+cT3yq8nfdM3P+AIPnAAyLbsJdpENKhwqAjlOMqq",
-	"EWhcjoUIK4ceP0vaKYXeZZDPk1yKNIlnh2rPXUtQSBYO6bAxops2YZyUuvTglz6MKJorfP3LYLS4kKRK",
-	"v3wmKm2dkgNAp9uFbxMCHwdx1hvnw/TjXvQf1x4r+y5nlvZyo/uHH/HqW/fkJo1d89Dm9zAisLhQR5Y9",
-	"UcWuS+5X1892y5Lmy9mG3j0zwJVAkqrrtpMM5RytKk4/ckpL7YRGQWcOsgHe4nviOVYxWCNHYFJ5TiMq",
-	"oj5QlsNGtFkPzJM6BHIKnd0C88G1eTV7GrrhL059b/z5+7RT/i6wIN9IMgT+KjChv5j8mWY/7z/NEgJ6",
-	"xjFzIZfyFtYwkeIqX2m86wtc7HKlw/CemsUqd6lfGOs234CRv2BEsmWOOodfroKMWC5hGzDguI5RN9fO",
-	"te3B2ow1FGAAgfsRtgSOCStDlAZTQBi7lNAG6FcKiibyfPkse52bK62aoUsyRbNmGYeUa9H2FF+G9YQo",
-	"VKpjjP121xgKu5orXRwBZ8du+QEshIwTpRa6Z87JS9iPymGEjX9WlZlH5+YdPWojMbLfj6Mv8VE75gD7",
-	"WNYA17SyKaaIP9o8t9F4BOPHdC4aq/9zMBwRUO9JaA0+PaMW4c/j2Gr4yHhCTjXzPBW9kTMn4Ge8avc9",
-	"QqufDcXaEgp9p/pH/7WEKPWT+No2gWTO0dbqSjWCYr2coHNNORqVE/YCQhcGoDBgDBHRLc87ggqtDWzs",
-	"2Uf+TmFWsY4xKM833bkQxaK0a2D8Z6uERqZmgcC3Z+qiYkyYWslSNYF1hOW3TpRV2Yp1Hrb4u5RMSQqD",
-	"wtCyB7aR08t+SDNICpPTy3T81aaKjTvo+6bO3iO1ko2mND5iZrioOJ0kEW+J/vqrpCA3xI0y8DOPcCqX",
-	"kBTevoZpP0bj0TtDnm7ub3C88WL1nW8CPvzduPD3d74pOCOLATm3FcvoENI6gPQ5pg5XDnvIUfVf1cI9",
-	"kdPL2vSAkcMhgbDEZs2EAuNKUVREqQB8/fRCrTi339Mv/RwyBOeEihASPtYucVAzNlZSXVEhEYq282jo",
-	"hF1kXaC+q4sKXchqJc4wWUqbUP4hCXYaaHHoBSR4pnTVkUzmam6aVV6wNnpSVjZziF4sG9zvrqRjtIAX",
-	"vAcGZv7PZXmeQCrQcvQmjoNlqXIXF6rehiHn+yyw+rJe4c6haECZaeqd0rypnTgTPIC8tlwL/Q5MZB0K",
-	"TxQsv6o5Gv+u0pcZ0zAmS5jZzKpcrE8SUNXm2lFC+MoKbATnfgHao59zi7GcKQUUIe2yUUODgrZAUUqX",
-	"DEXpUDq6rvRllm33BBnFS6pDdJuihuR5pqXWes2MF4UiETde1g93ISpWuDhXssIAFq8gtpZYTiF/olbl",
-	"+VxpN3D9fKXf9YE+AfXRx16WMQ069rl7CBf6PSeuqTJc3MO+t8L6L5Rs3JmSrosD3+Fd4TlKPhs4HKu0",
-	"65t4Grp2kym3HI5bbiA0ivTHg4XAhN182LKnjPGpX2Qwt8pGcbq7adIwrHE80NrnpaP3LFIsKJ2Indep",
-	"4Ei2wIAC5iWFGC+eBibIGnF36LcJZiv58mR1nXx+u0Ey6mDLxkiHGCPqQx6AZw9vqyf+/5ij/8kBFBz/",
-	"PhMzrbwSkef/8Kt34n6ACDnUhgr1iyh8ZUlQvmWjSl8/d7vZJ5nq2O+2H/QmOspFk3Wj9HwgYGNdrAYG",
-	"v/jSIrcQVkMjUlo1GxOD1qkXa4TCohJ4wQTy4yudVvjK8vgt4M0BCaFVI9gslFZwccXfkdylFj7nBy8x",
-	"zOFT5a3I8teGp+lJvoE59BTGV3NZgZo+8fa0vFc/tfcRgC4k5EYMH3fRmOX5hZCdVWKVGAZwe1JNH9YL",
-	"TrOP8GFMN/bX+4ZugF8LmYMdhDzIRxtNK0x3whiT9VqKB1wu8YI9V6NSLWqzEv80Z+IA8tqNFtPqHoBG",
-	"dSDT16rPe/IaYXjvKKSg5Ms3roWCna3yJCLLOWF2oIMBTmEoW4IYCwGzIXsy/bx/HahsXAQP3tpPOfvf",
-	"S4SPmVUMXYBWfmBoZhbHxSFaWqmSqpc2CtRlE3B+2Jw6PFEh5PZcIyeHiRutMzxZTFz0rcY16yOyN5SV",
-	"1VeBQNUlAWeghZ/T7kEXsZsAN0Y3rotQM/1vPGbwzC2nodCSaHVFcTUdLtCzTEVVFiQBF5AcN8H12hsA",
-	"usqJJik69eP9XLR+ja0EQgQ6w/Z96doHjxnGtzczdN2etwXIE1c3A+EJ39+cQ/LWXZs7MrpaN1eok+m+",
-	"HcuWbihfWKYL9+SFNjKTJhgUeT+t4s0cxpx0D5KYH6GHi7iQuqzbgBB5kyKb9jat+xtDElYsdbbp6eOp",
-	"M80p9INS7mWutGErtKuasfUQH6aqKdYub5zb2kJs7+xxL30QMkCGVE1VTrdN/VVVTqmBLrhyfrvivWYR",
-	"PxFTLhkcK2InDrA2bp/XqbJuR0mYBLOvrHj52kO5UIxZEodG6FjCoD9QJNVUgfEfHH5N9VP2RjsnrteJ",
-	"9J7hbC1BMOIgw1ratXEYraKLE0D7ROFFXYpj0YbVcY9S1E4PHyQg9+/2q3mF8RvOCIfQq36wAQFYm7jZ",
-	"AN6MPxCoHJqd8bIdJ+hGlWUeBA0m+Wme5Ft2hEVEU9hVC01y0A3FbKeYun31p4YEig9alHQ6Wy7pTBmE",
-	"zAnIRal6sJiNbJ8HB3o4KyZ5Zh4ASwddaMe4fscIlZVTYb1ZY0szp7BXPL0PqQlk1/cGobnzUgQ89w2E",
-	"0MeuIj5P7NOvXW7/MIRwfePc8GvzsoNUgC54GgEd+QDQHBIq0UykGjdpZGVVGT5C+HDTAyuQv52jLZ5B",
-	"MrgCUaOoNphw3u5AgkL2KDkOix+A58AhO/hGdjlJlH3dvQqGZoIyxEXcjWBWEi9MI84qLRs4J02jajK/",
-	"IiYX5VVRXAKKUbGBMXwhikZeTeKXRRoX1tUMtIPz7iuRXtcYkoxxAmO8SVusIExQd1pN8Md3uRyCl1p4",
-	"g3POjRzE84eH3z789vHXh98+SoT0/SxGtlyB/2lCbU0qXYJPPWePOhBzJXXiQ+RX4Ub58fTFvW+CeTAM",
-	"42Bb7+QTt2oSLpPrLiFQxWQxgCz7A7N3LEX6IXM8flBXxyCY5auEbi2ZETNAD/YPH25PAd1BAPdlYDuu",
-	"y0YpPn4vw9XJtao5JQY6uYnRML3Ho1xE2YG7TbhfRk/WENdki6YZtyijbsIWLqq/qow9KaSbcVBhAZ1x",
-	"QonBFPN1j/gmNInhi5gYojpD6pbr8HWZr5meV7WL5sBs5spdqKW9Bn3mda3dY0dkXb+aYRLpdkp/u1vz",
-	"tr9kPQhspaFSUxGmwSqGT57L1WBfgz+EsQ7S402ZpMOnYNW0UT0pUvSbcIYQi8mMeK60avAarWZMM8ME",
-	"/l3S3yAlZxM8lc9QciZxz3MxcQ643gMkYayIUwg+9CguzseiCIkBBWq+3sE3J1jL6CClfaI80DGC3y4c",
-	"gLCad5WtjIb3z5StStWu2eWuzF6EY8bb7kxhTRBWrq+qupzKpkwDleCw0cSTN+iF4g8IPQHzw8/8GAwd",
-	"JBeuFVxZME5zFA47NnEt2E4UklvJwdmK38EeZWdqFMbZKdMVD/DD/W+3YwxEen1weE0aHWgGXGfCT6Tu",
-	"+CPSwkcOy+949LaRdaZWOhJtcjdwGXhfyWew3wDRIsnePjVNKxWaCE3WV3Jlg/4M1NbeAu9BdQF7/Sb3",
-	"6C3dJINqmdVezYhP4yyCx9WXDxG5+wfoN6/iRrS9azMXltrb4faEOJdserWYePvUsIC/J1IntQvH9Dmp",
-	"cYifX74+9o0OyNE+k9rfv1uS8CNlxdTtnW9upvNfd5Kh8Ff/7japaeqqd+oJY5tkDmxTlecZQK28EedH",
-	"zMp8/FDUylFCflmdVw7UOV2qxk4xpBVxileLC6XZNAeNicJhlQm0b2HseNk2ul0sz1AohIahr//fz8f3",
-	"/lve+9f+vW8n997+ejB+/PDDH0ZZ/wjZ8Lbd5zTVE/90Xwkz//uWheWFo1X0ftihGB0DPK9dv6p3Aj3e",
-	"X+OG0X/Z4YgK4mnwWsWylx3/2zjEk0ixaMx5I+e4dZWzGAO91xYeEd7mpkEI19reT+b+6kVJ+EFdfR/d",
-	"iUN3nVVvuvkWa1pHrz3h8f66zo0VeStl7z88xFhBwxIp/zqdl/f77k5p1eOH/fdIwcMsuHIGPX8jsKSe",
-	"tORoW3z5DEsgX5grwT62JI+0Y9wvLpxbFGR5kjoEByRSmr/C+a53rXydS7W6TcIOe3r927G9PRszq9fs",
-	"eH7rf41UfrjRfDN8WG3b3HYMykbJeXaAHHS3HjK0o3ay8zXZG7sWj6/dMQwyjUsfpETGrtZL6u6CSxQ6",
-	"7pmPB1jfzbB7HCs8nJKC4/O6uXawTsp9eHmIyxrjL4tGzar3lBzMuZprqZohjtp6qLy4pqLoWmQ50byH",
-	"GRaoEmNDRZslFsIZ+G5Rr/iLscclTEsZcP1NPxfplTTOCoohZ1/ZZBJkQVo3FH1hvHQM30Cp8UiVxW+S",
-	"Ga4vTnKB7HP+a7RiIHWSBG+x9pP050K4K6AOoGkKsnXVXJmlK/YE1iQ8gJ8Ox+kLHrv7qqmcU4zMhSdI",
-	"J1DwMBB0ElFyTijXyeTYKLdstB1TDki379H4s2b3cATBYQN+48xuqPfOGz/w2VCW8GniQHomnSTNi1tK",
-	"pdUff3z5LOYSBBb2E7dTsUWVAo7xNWYnwNBaPIIzVJX2ZwV/HIfUm8qFwkY+W9V3d4vnhkYUgXu7TJp+",
-	"CetU/FuRIFCpZOAJsg6YA4iYbFy6Yrq4/3/uLxf38eliT/iSDzFcAt2S3CFCUqCdLU0+6ltoz2KdEZA3",
-	"l44Ic04sJ+pEQwUaASkUiIOc12xdN1vS7Zj7OmED4eyhZL0njiOQOC/3yvNSTrICcyD2lB37NiBOOs75",
-	"JDEAz0BTq6xctFYRcVbRn7gWgbPfYg6PN+s7H0UAa+9Fj/hyktDXjiJZPDbbHBtmguVQbySJ3pm0jULy",
-	"RFpfCkGVNxont4dRgTD/NSLb56suJtkkCWljcRB/nrO12/BRTXkBGVUPW5cnvHIHV1QXsYm2fQA97Srj",
-	"2+67QwX9tNObSfvtIWTnCJWF0J3wph+RN3E0GJ3UMau0r3y27vqszlUOiOOYETyX81BXJTZenWs0/MHV",
-	"CIuCRFHLFRQky5l08nX2j8+sqZdOhRrB0Mvx0+/gNrpZBkxvHZn80iVwdp34prREw8DYWL9FJ/Q82Hy5",
-	"ZFR2y/hHP/1pvbSOyr/2DOVmaS88C78UY7//fSR34hFEutm9Id9nAEoCpA5PInRMLnHSTz/gULgoqDNw",
-	"AlyKMafS4rXoT7lwBrO4ofTbUOwGfJ7ti31ZXdg1mbBhVcCpAmK+6maSVo7r/0ZuuEZ81F+j1C6rtsgn",
-	"xVOt3MbBuoV5h6SpSiM6Kp6j4NUAWzBJGZgrandZJW/A79u9sF+0Xgi+X8Pd60NXyYfCa3c7O5dPTzmp",
-	"/hWgN3jztEBMq6FtN3gzbo6QxIfS2jkRxi1QLYZ7K/mupxA+NpG9qHPAFAlSTsimM+lp6Olk2cizqq7c",
-	"KvXGzexKT309wXcY7GxmMwqLNM0qG/dI9rwBmcsM6ZHNF9wGJtpCpGqjYVCqIUz6jAFEB+4n5OzvkqKn",
-	"s1CWvDKZMiLwvcDTd7bytq4pBtLvSHjUxQSjCXo7wl93bbn3OtTGZVNNUjKubIofwHWXVmxwB4SlLK9j",
-	"NWcAvVBMbg+Lk+jMZEhxO2ZLJIyFkHGRNJLE3RjrAVa9VlBF9Duq+S/vOTE8XwGuu/m8o7loy6evfxRL",
-	"KkiF5ol9BLEdjKIAfnabv32qkP7qS7taZxZhX+4I9Rd9aD2ik/bsav1gwxAnzkxgiP0MjUqQIQIV1VmQ",
-	"HinIzLpIVNWsdf8vbAvzLf2VyXDslwvuFi9GIbl2ymN7o4oHpmoDxqWTUvXs5olYrQaJvQ28/+2FaVz+",
-	"+g9HNLkBuNwYFP4Oc/SLhMwIYadh+ZSetpHovdzARXd3oK0BGHNjsGOqs0bJS4y2KUqFtU1L+LuyppaO",
-	"/vY3Ivw9rY2lb5n5BEBwrIAe8Pcqm7QhpBXWGDTtVb4EOlyZRGVs5AsCW0ixwaI3m2grj6230tMJhnms",
-	"zf2NmjIyYcAmkSjkCHhpvIZKMoxdxFXMMMtmqVojv0DjH52CPQx6+k/R2oYEdvadcRzEwZI2ncGxOFsG",
-	"6EVtYjQRLxSBkePvzY08HMtFfhl/xO9T69eQ+64HpitU48Vj3afu/Ohd/LlElJ4IIuT/6AHIoxBtCgfy",
-	"UFUbw1IVKW0/BqdiEEZ2eq1HDMivF6aZ4OgyYmF7zf7uQ5raa9YrdURFem1B2ReJgU54PhUgvwZ0W+kt",
-	"n3sbQ6sGTZCeDqPpm9yNU5qjEp0TK+U/TcPS+aZ8LDzGpFYFZuYPsI9fQoVjWypycultp5/4aF/hiDD+",
-	"3PJBruyLSnN6W8eGC4A6eXsI7j1lzWMO18RU5ZTqx675LvcffrPV6v7LUjU90aP4k6BHuy5CDBEtVSMa",
-	"VVaNxylB1/iVJYYXRcr/d2pK9Z/ybPqP5f7+4WO8Ev/z/epfnWj8w8NvvtlmQ58R1BCNum9ZOQW5N+u6",
-	"molXC6VfPhMMHky6qiac+0y6VT76L8WxDOvhfRO4I3BFuG6x5b+q1bQ28nIYTEXfHE9g83ehHKWnzcrD",
-	"7zoeeGVpoHviFUVwhx0MhSpCgh7NCJw+IAb1AXYsmzrfv1+hr7jLngo1awkyTT0a07SyS/FONU1Vqk6U",
-	"NWxmXcUYazD1TDxnHd1Xbnq/llN1Venz8McevHT0YMRPM78coU18NB5dqhWnQu9h+uZEaqNXc7O0Hvv6",
-	"aOSb+v8O9inxezQe2anBMTObSoK5YWjr8Whx6JuYHgyRnI1Kv6sao+fKx5oANhiFhIBUNZspVBxCiYt1",
-	"rtdanPy1U8QlKfjmSR3Q8CsZuStN0QG6Na53sqkQN3TwbZVuQT8fJLc5lt+xUXMBt2rIJc3nZVdzyjzt",
-	"FxULv5diXp030qnCI1E1fB5oRUXx7Pl3z0+fi/uGSdEWgooD2vYZ2V3yq/SFaqqNw9TGO+BpeMrFscVU",
-	"EkLZNeZSVI4uj6T+FgVbVE7801RalTca8SVlnA1Hz+LTkXP5hnlQiWrljoLIXnhEPW/r5toaM5NonlS1",
-	"l4wjRXToX12YWgVun2gg9CTFeHETmwWpPqpsuZO2FBdQq1h/PshcuCatM9A+pOPIJDbxxB81g4t2Ejhv",
-	"UsIJh9Ofb/aV5TUwmoIekPIoXseF+rltNkDrPjgNLcrU25BweKzdolWblszmfDnEt/s3vAXdhuyhQ52W",
-	"stzPVrBEMZgm1pwPtUDM1fCFeEoD61mLXStEhov0+vhCYRFjeeVuHum0lk2Onf230axj+3jDNEoHIEv2",
-	"oFi+K8a01oVVrkBZBHMpZA2s//zCJ+6gpQsrE2821nQ90tctywuI0RaFj9zRWDbAYWY+nGhRk2hd8Ywb",
-	"H3OUcqEU4I+glcc+JAsjki7Vypu00KLX8QnvzrnLZjVplhkvLAqGBH0SOLIdt0AdbbhoULLDmdA8blZU",
-	"eGayIgmRV1yrGJxm2d5CyKq+TFAM2fWy55gkJT6tnGN6bhS6jXxg2y2YbsCOO6GczSpryj65rBbJsqZw",
-	"PqTUJjWnE5220ue1Yrsm9MGQ2FDLhRsyM/YBAKHcaA7oTdqMQkRBtHgkqeIHp63BOIB6oAly/IqkiDpg",
-	"Crcs2fYrcsn6A1yqWaVV8Bjf+THOg5cwtcUMV6rv1Ak0S7h91gsDshVVJrxJ5Abf54MxITr6qrry5OGv",
-	"Is7hsyvt5PsYZZDKRshZxLGYS3sZD0usBB0Ui7l8nw6ntRU7olKMR0udBUb/q1rxIZkZD+ifGS+DwN89",
-	"0XwYkAbcuRYzCEwxQVWVm7FidXAGt1Bj2aiVHEgMJU3bJdckXhjxa7o7ymYFStMdlZW8gbi5sbpkTgJ5",
-	"Ddn27mZISdMsF3iDzkgxpdpu0cJvlxjRtLejZ3npy2Z3rgMQBfQ03WfCqIFpEcic123QMoOVnZw4GGT5",
-	"H4+onTbiXPIzx3Ku/5CHdE/NEXS9Mr57HDFDvROt9nj9qn9llvs1o/LAry1//vrgtsU0h7J9WCj7nlUL",
-	"SdgRDOAwFq5ZaorFwRKrhw/Xuuu691J/+esfn3z38uQv2615DKy89NhabsQry2/2E/SNrezUzMZayH1B",
-	"J7STYD5fODCO9txvyG8QPZeKKgCPkU05MA5l58LLr6V1pw36Am+8ONzODRQfptYTbDALsFrpqr9egFPv",
-	"HQn///fk1Q+CmmER9XVjnDlbzoR/DXiOQsb9pJs8FalUOdlTUOf5qWRbPnt+MeDMGYxVRmXr5eze95BH",
-	"UdxEUPmnNXoyl4tFNoQrTApLlAFPLeOYrJO6lE1Ji8FtbKzwiShom4pJc/IeMdPQOb8t8O3dnPq9qNTN",
-	"oOBjeJ1YEm71bn0PC7SFENtXTXVe6ZRrbeYRCRF7+Np3sq5K2aO8sAHEP0BzW9rrTy2tQN3u6rvqUoEi",
-	"UVnITkpsAxyTAdIsIP7YOwj8yeMiYFPj9Gx3qD4JJm7TaQwuTld3K18BePyb3wNJg7fF8E4WavqxmZ4g",
-	"9XNOcSoH4vsngmrpC6WnpmxzjLj/m9nSM2RFNna/mSeNGTrXRduyN3ARBPzN9O68zzFA1ZxX75TGzH7M",
-	"ClS/LGUdqxOzXgeZA3ttFJE/JjgTb5O/947uvf11f3xw+PWHP/2/f9gk+uzIRPJgLQl5bAEWWaPZ9T56",
-	"qvDo8yXmOAKRRXbkw3yBFsjRi5s9EGKHegUyGI35w+vQAgwuVWDWxSr4Oi3si7BbelY1c3YqeQM51bED",
-	"sBPY4iRyCy2cXECq5c3x0Uw7cdzXaEF7Cta93BF2Mg8OtOKxglGQ8BYJ/V2V3rQfai/u7VZMZemmZr6d",
-	"zOKwX/EbhPv7zx5IKM5Bdk2lyiMozQA+oTHarDA6pAhaAmBnIMVQ9INpxI9vvtsbKt37IcSZjP0yZvno",
-	"+jxyJef/iRo8l6NlC2fWuAk3Ifvzi6UO5Rrbb4YgYMrk3RMFWOK4Au3Kl3VrGgM/VXpqQN631TvfDL0W",
-	"m8HU+qtEGfSLKq5McxkWNvg5kjKi7dK0REGj8Yjmhn8mswBFAgeKsflxWANPbrLWr31HyXdvYp/Jtz+2",
-	"uk9+eOFHknz3sjWosL3fofl+F2Ccmt/IYgD0GMWhF+L5vUbxfnv4jS6qOsxvXUK/FZPq9RWRziHlkfaf",
-	"RNqqYwwoKPMxe7a/MGLiB8QAGZ3GPPu4m9348+0Zz6iFIb5QWgqPCxZ9eQmBsm32DDG/9qa1WZZ7oZQC",
-	"xsjYo/v3icb2+L29qZmPxu13ZqbBsrijoxG69+7/G457HVRkojz07zVt3xQBRaUfodYotoeFzQp68ExN",
-	"wmXA6e0gV1EI9JnyAfhjNp1DNrxQeNWRwxtFRMrC0wa7WmWM4oc3Mor/FvyMX7xP7xOztE/oBLptHw9u",
-	"1UTWGRHzxKEuhwESIagGPYwcPmG0CrTrfaS5uJtrhNtv8zwRFg3btqvG76/9TNxNzL7zicmUMZa/qwEs",
-	"dmKaLHTia2OR2DytwLNKOw6AFvhW1yeRukno9K3HBCR2/AHBbol4U1lmV3TkztRUesuTD2trqFh/gBJC",
-	"AfQWYtzWceAxZQ6Xb3Fuf9mtfOSiMWc1E01GayE/azJx1PdAsEYLRAjB1CKRlLHcxBnDPQ4XNpyyDl7f",
-	"gN8Fj0x8SJ1dLhamcenwbrCweTObz7cguk2Wa4PkAqR/c5dJbOsmhjJs5VRZ90ZZTqW/+ahIX8/soLnc",
-	"ll4YdXbStjBQL8ShDShdYy5H400TJrSWvtmGKrGbJgm61bJhgEA3vdiUbi7bdeDBRqJpLi00KPQEDpid",
-	"72/r1DL0xcrpJvgMejUxABW4IEUPR9yNNForP4xkg0a9Yb45Rehz2pa/LZX1Zub2KAPOX0ZcC9iA3sXu",
-	"n80XsDdtvN39wWg+sRr8kFHAW2AV8Qa+/GgigGgYENsQbuZeX8Mx87VxGCQSH2sjGT3+5uGDRw8fbS3Q",
-	"E/GyYr7P40ePHjzamp/UX0HNA5uvbyGXiVhaLx5UnSe8xhOiY7Yb+Prhuv6GteVvyNhR4C0TaNReR/2N",
-	"fedvSEyo6ioclBsMPGltdYOLstVM/7XRY4iOMJLEz9JQpspRkI4qewpqprnGGadQkiMAfUnnQO0fmJS8",
-	"U1JpayDbFmnHepZ/MdahFQAktnY+WnmWmmiOHj18cNhOzHvAYF2Dge7Wqxakc2ilWGb85PGBFPQkm4DO",
-	"+hjyyhbCQA7tIFdFLY+5FG/sFHAJFp/gGbiw7UUbvSZhd/BUpt1jKJoLP6UpAeZKd7w2m47bX9jXsRYV",
-	"wFX8NqSlgNnLL0WK7kBzLFJ4pKhGRzKRS2e2cslYTJDX1q9FHylkDnse0XfHGzuB3l1fDw9LFC64VjRN",
-	"ONZw3WXbvjks7Fr5WhotwxnnFyvNV8+SFtzmhFjtr3Q88R6fGvLTLqCaIATz+tgXSpGmooxUN8EyzGll",
-	"RVlBxmYp5BzRNzkOu3OG5EJOe3K0pUOLV6tdfznvo12AcufJkz6L9ruQyyfJyT8wvvG8MctFLnpENufK",
-	"OsJl3eGowbD/DG3mThzP6nZ7y3WUR/JaW12qIGXOUQC/TtRd2EnuMqxnnGueMAks85mCI5WLbo4/9LFZ",
-	"fsSTpd3bPlrf6qYhJTUpdgCs8GcDHMaEWrcLZMXNude18MVz+Hdd3sYnL4a7Vj6YBLF0KOcbzKzVv1TR",
-	"mvEdcsJdIWR7dZoU2q7L4MdDY4iHAfhGdo1DoSlgRO8AarwFibvVXjY+kWvlZq6+ZWNNCCyH5ygP30tX",
-	"XOGgltb1JOhft2Zav+hv6j6YNamTEvHCNKG6CZU1hJuseFepK9UUCFNkyZblsLwX18ojTxBdhbxxFl9M",
-	"KvChkug/W/TtFbBB0hmuz1cacWbchS+aZg3351sci8tqemnHUDALQ8rllK9fxG3iHtPSdtjnXGogiXZp",
-	"PMORFFKLUB6aMu6qplUzj3rDXrB37CRUHKxsWg8Gb/owxTFjE3uf4Jg9hBK/66Af428WDzCjHuHY4Y6u",
-	"KCUBDwavG25YWLS4H2mkB+3ZaJyYaMYjHjhJGH6dRuOR3wg4YdD2wHgPIKu/+37gw+ukL/j8JPSHv7b6",
-	"hG9exX7h4zH1zQTbl+I6vJpt53z0l3zt+HfeLKmHdcfOLvDM0Mrx1CMzd/nH1CzhJA9q5al/Ft5rsLr1",
-	"ZOP9CqSLlys/3UHMwp/RRU0YF140DB4/qYWSTV2pJoDWRWSGHbCllCwnVLctokpmAE/jYzbvN9tY0xB+",
-	"r2TNYWnb1vIZP/oBjgq4YnrCatAeYvviHp2yjgK47FhodRWFUQFBxFYYrsg5H177dVmr59Bijlo+ebZB",
-	"bzg+e4v6LUdIbCGSDdxqjI5XWU4/zduMmiyo3/dkphaVXiydFQvVMDTbQGvRdUL76Z1BlWrhJIHz3IVc",
-	"iBdvXn0vprVc7uoqBC9n7jn6ywJu/z/bRTIT6l1qXlp4rFPWP3msPxsAxdtaTpXXfQwFijATTPGWpVOI",
-	"QEMFdMWqUnUZcVEWsomLER/G9+ECIxh/IIuPlldA/mPPMyIfaPOZ3CKOwyWQpB548kh4OlNvVhSLt0KP",
-	"QJacGDzXVNkEsEcx2waW1zI8GVeUAd9Po5CFF43iC78Ie1A1jDDGtbbUfFH7kr+dODBTZqwML8hqUOlL",
-	"3MfVQnFFvCMhQ2tMEZA6IhaNmqoSsyzNOx+xWunLr6wooIuiB528UVM3KSu7gEOeSRBdJpnrzVKHyvMq",
-	"FLDwAlU+mWmjMpfEEGGjVMwKwtD3tutl14wU+v5vp6fiUVKc7EgUT412Srt7EHYP8dNJiaJ7UKIIvmO9",
-	"5N5zLFV276UvVTYWBfud7r1AXnjvpS6rKcnYWOTsDVcwu4fF19KNiCSarWhV7EPrB/Cfw0IwqkzgD3si",
-	"s4R/MyfR67boKcyQetpa/cEBht7Q7wZ/SDvxdugBA+D3sn0CLW7GmoMnsq/2qbExd6MzDW20Yk0E2UOg",
-	"LptK6zii8ShQ8mg8qs05BmfoodHXkbOcUGvxizdJu/Hb78x56/MP2Bc7BCddC1O7NEey9AxIESAzpRZE",
-	"SwM8fn1JuS2pd93Ug7+UnAwbQZA8lJ6vXbQmBZNlmppFAVjzhcZ12JPKaCSgJFCWWWVgEiMSBhhP/UvB",
-	"WZbhceaKL9cr1SgqlFCOWyzONBCNeT68VkFHvM6xPln6+srxZsflo2yCqxvBE/RFbbwkGa5VECtKCPTW",
-	"wDn2RktwH0ntsjInlg3K7Ld2Ww8o+6gyHO8BzTZqlrc+f9+qPoDU4JM20li8hkhcG9EYM/fYmFWz0xjM",
-	"1TBI8J6YkXHMKwnpI9hmnF6O+MfdU9THCZ5F9W6deBEBNi1i8/z7v/0X86SQoNYmrSqWSoQ8ns7N8agV",
-	"f5HGXTzILV7U226EiRH872u/4N05SGMJizbMJy5djP6j7n1nfRvhw8bWZuoRPTYNERfpqSH8s6mpl3Pd",
-	"z9orDby3kVPkSSjtHuz1ldfYCOUctz0ooTA4NHxMubdN7c+jh2Pzck45xICf71vD20gyhnZuEgkSiaVX",
-	"diVQ1+61D1IxYY+SRCdeOutVklItlC69UB6X3WuCqBevC5zJPTI6wpTRvTcyrWCcKON5jSkaEjgYYR2s",
-	"qLJoeb0Hclgqd8lFxcCPOwhZLxozP379cjQOn15gAzzWpC5yTmbIC54kFtITCSwfKl3lWV6MdVkXRKjM",
-	"QI1xZolVekAEFo+Qm+4jHZ+NnmQrBdvoz7+ydD0qz5LuqKjNr158Hl0Yd/8PvxJoTVV+iE9GCfjDW291",
-	"GsHWoZmCrSKjk+ffPX96Kvz7Y+8j2ANtVByfoFZKd/w/RlZpaxp7/9/+MRI//eX5m+ftpwEw+4ESh/sZ",
-	"re5WLb5Za+gm/KmWWNZC+zxTK6PLRGwCQZxCciCBacFYVPs+V4o8/FQ/mP39Y0pzRj/L0ioB8pGxTjz4",
-	"f1rFq/ZESIeXaEIGqwLhPoIDCGXEHFDZRu/iZokU4/RsVBt7JUSyZXuC8fSOmHeYYdVeP67FX4EWDMMu",
-	"rjM1qPqhrug3TJY6Vw7dvYTNLEWRzI12uYCuISFlP2Zse3MKFS2EIiHFmrGJ7TfoqbqqrBKo0PZU2bpr",
-	"+/hmc0nTB3vdE1W6QBSow2/85oxFWZ1XLmJcJld/Mbm3d0Q12MEjeabQtM6udQ/AwOCut4bDsIPttWue",
-	"BvtXsLCJSlvVOIzMpndDCBgCkxDYhTcz7U6P7CuNNInkuIFQsnbhjrWvqmuLSUhhFtKSUA0C1BElwnAz",
-	"NAzQR8xcpVSMeZ80O83XcqrDMmyY32/Ollt7zAdYUL6vE8pO5SJfWaIbJfdLvQ31wgtR8O9ptgJpgfyH",
-	"UMldtL2i54zFvOSuJmPsWBS/GAA7KPztBH/7EGu2woUa/X+UTBd/4iR+YxUbJkhcigKWKPCbQkwvjLHK",
-	"xpCxyBK/svRaEmgu48DcuruC1xVTVtBNKM4qLZtVWHkPgwJ7c6Hey1JNq7msccL8zORCvS9agYy/Rp3F",
-	"L8LoaLRYzhcHSWjH0ejXf4yAyP4xOhKHB3uPPnCYB0a/sqDgL++D0YfO5T/wyl+/1a/HDK+hheW5yBBC",
-	"Tagypvkky0sK+8+/4vKNjnDx3q5NdEtId9fUEmDZNxhr2VDQbjDAkUAGMML5c/6JaTId2Z08onE1bwXJ",
-	"qsW2dkIkW4sluOrXrU6bStadLRskIb8dj0KU/KPbovdblmKvdXoSeZfTaQ7TBJ+D/c1V4z8k65K0cdBu",
-	"Y2sTlc7lxb9ZahsNnsGnNDVNmUboMApQZQWWvqCSM8NsO33ixFK7qu4rJVOSyCqdWKimMuUYoq0I+QSl",
-	"Ia1USRriVBVDx7IL8wEihnzqzAGDi4fpsQN8IBvFoY4ar3nxUPy1egIXC59XYeUKIanhBOHjLM9lbOyf",
-	"mflsPPLT3OkseXtA5jB5fnrL7PCaPC21B9KqBTNuaD1Zg42EszUXt4OAX5cxhGaX+yFSaba42fW9Ausg",
-	"rKx0Ow+LN9C4HmKBc240B8MHnrPObxrwoy0RwA8ZDoPvVU5gErpKRuIv2sA0FPOMHfI+N2Ucn8haPYW3",
-	"l4utGEs5Y5Th6POkSgnFvVNEvXeyoSE+VGCGySA9pHEMV6icyEYl6Lfi1IhGLZR0HhtEUX9kSoN2Kudd",
-	"e5W7EAUtJSvY+BXiGKi5Txu2saU0/fFsuUIwFBx8JnoCm83z84InOZGu8M1ZWas9cZKWnF4PDMVrx6+b",
-	"dEQLyGUXcsdgPIh/nWCka36MXkmx7D1Jt6J1KLfkk7ZxOPZvUAzY9VRCp0AY0mForOsLJxsmA9JrnNIS",
-	"FSTSgNDfywE2xR/ox/s/HH///H6xJyjgJQmRHfuonOgc5SQ4KkKFOEZTjHVBIx2NjfDgOxSXBF8iGYUa",
-	"qLjyH3+ZP2w+7318fJ5E2velnMzXPZjkz4Z1qbSY1dX5hWOXZUpwez2e0j5yiF2ukUG+qbQOcl9TC9XY",
-	"yjql3ZZxLfUMa0yqcjIMvQzsWAR6hewPtZNSOtku4e9ZGFkfsOo8cbm13FusrEjZGHcfQxeWbhxpINmb",
-	"7PWhmmwWNNWC3K2YWV9xrFfaR6BgSKhTCzx9GrCpr7wvkFLutMHVbi3VeuQovElILeQJWy+GvEmUYimK",
-	"ZxiG3bM671TzFJZlVk2zkELon8ogDLiLkI0TXyeHl4mAPD4pSSUFwdLnnYfuNGd8eOCZQk7naq80c1lp",
-	"W/QUENTnqlk0Va50wclfju8dPnoM1JsdZduelG2/snap8kK9r8LRUrIRFe/I2lqo9w6usjxMkJz3ndFn",
-	"P5wQG8a7+OXrpMhOrBqUzsGbcWdmR1BYyAqaNEqrK1lviOP3JYo0Ijk3GIjb3rxQjs+viN9tMiGLpa6V",
-	"tZ3dDPUcuXhEeHewMNF7PrVxE5RWhqtu8EoUnYa9Y1U9m9jqXPeF7ydAtZE+nv7wn1nAxEHQAYHkYuOB",
-	"RD1VtSaTLkZ7xO2js+Z/3sAbbpzZttbiDcIITpRbLtYHtL2aXytPHs3i7Tx4BKrMy7Bo+ZkspLWARb+l",
-	"Ysqyqt29qpXg5u9dy3cstid8e3mnidIlXonDV/k5v7F1cWPF2rWppf1mV5+DWDfEaf76GZat6E0k2SA7",
-	"cTXlxAM+vIIj4Zbks2qGlZKAUDHlWaUPDN4hj4MhT7eezEpfekTYmxahWBvUDokeLklCaKd0mCbRf8B6",
-	"56V5bzJFwGkwmMAWoWP749eKSBM4wtIn2Rq+MEQ/OC9sxAuYcbbigmR1aHNkf+Z3Cjn6dQfK6av0G6ef",
-	"vfkwGTf/m3fpbuLNoJ1MjQZRsE0YwdH5h1+hnQ9Fnlu63nIB8IsXBb372nq4y3bQVqOwpvZUDa3vm93/",
-	"8FhYlWQJ+rb+NuLzTije6doXa8oKbgbIfNmt5ochZXtg6dgr+sLlxj6xu4Ae2GedtJ1PG8FRr4eGEcMn",
-	"Z1fKC8m59fKHk+dvTsXLH05fCR/mJf5Itqox+rj+JP5+/N2Pz0/EH5OAsbFgIvzTiOvhjxbGuvNGASp2",
-	"rBF/+DUViUfIpfuVSW9k/8IvdcZHvOUw5wNbjm2SYHt7wSjXvEB6LoN8sZDQyZagCU/Z8O8mzM1+f4y5",
-	"TL7eAIHZdzB8OZKuiqzqcrcDSjx+l9JTrnL1gCX1VxI+PfZD2zQfexsMxxeUujbTyZke6MRxPcMM1gX+",
-	"HM3mSYQPJeaZxqXWKkZLmMq6jrZQODGEWe9vh4vlWW9hE67FbzdkTMx84EHlzRsy2h6lC11gcKQTK+WE",
-	"nEKRq1qV523zmjbe+ocmkplZtuJoEzOgH9ckDx4VJ8exmvRpjrgp7Nwe6FHaEtdBq+5lNzQbyjIJLls0",
-	"iqLLCnqyiOaC7ILX0rqJVUpvNFQgHaxVQ+Uu2O9Rxd2F1UZTHNzFDXo1wrJfXWDINg7W6LrSagfDRJYx",
-	"Y9K+eqfqEAdKXoAgzl5VdQnuJPy9sJVTdo+GPuEcW/STjRncGkDlbC0RyWSTeSRvBo7HJS7dV9bTWbZB",
-	"WoZN6q50fhPQHOxBN9cKzpIBFGU5eh73CY5mMjaQAdE2zeGqa/Vk1sU+Wq3tfMqpN/RkeCd/YE7oSHCO",
-	"n7tQenBCVaC4DQRLTwnZNJBPiiUnaDPM9DLhQsMJz3o0+G3Tj3jXwxCR/G2CT/t+2tNsrWQfb38TNqgn",
-	"XwC5JcF8IHQVfw0Tbp9j5CXhjQqDUGoITcQQQxvCOTG4gzzYJZdl6QR41KrpiYLHOG0Tu/kKSx1ZJ/Cd",
-	"WPGIvbMYPFzLZt5xjRDxapU9VNjUBKH5suh6xbSpXDWlvGrWoDHzuNDGVdOe5GIkoYmZzazqmRvPBx8U",
-	"80ovbXt9W1eCOPV7AKvRSG3nFd1HtblSjQ97vnEe6LNMsDwXkhnYPCUebEtkjO3i5vBb8ZgTUXEm78Cu",
-	"K85/7+ciZ8pdKTj6V4aPPiI5kcYrz8w7JR6MH+/v+xxtaenzwAH84vGJtwgkcPP1yCM47T6BZIdR3L34",
-	"wamWeTtTY/T5BCl7y2VVVjNW8VH8wHNAKzA3zRCU/LDpcUR+I9KliITZOQGdk9oeex8TDTU/Osu7xgp9",
-	"YR2+ZyorKFceIceACplp+VlYqO5gxYN9vxljUaCvQhd8Oasr1eRlO4pjKc7URYWgZNQy7zNTmUdchDN3",
-	"JSvHXr5Z9U7x0rfwCLAEATU4Go9oTvANjmhoHcfKqVd/HdHCPfFt4Sr69vAXbpNX+NQ4Wfdi7cBvsHQS",
-	"sVjRQn11IZ3yKCM+LMOqWk1dDuGExpHFoeLZZX+rzrVpsgn7yhfoCHXJHDnUynHI05YIg+NPIF5awSGb",
-	"3mSwO0D+RCbgPt2AqNhSpHdgRhsYUPJjYS7prmOyujMeZKyKkSIeegF0LX8lXoNFMcFuh3LfTOdx23Oc",
-	"pY9H3IIy7z5byMkgagbpdZOPL6NIJYoo0v+Y9RI6OkSFG4BiVLPZ58c4IJhBuB4MxH37RPAx9Ii5U8RW",
-	"KbDSBp94j4F7Wz1/VBUx1BmPlNHIrhb94Ugu8LxtZMHccXNFgs4eJUsXusrSrlOLHNw9mGKzV97y/Jyq",
-	"Ls6q9z2icGI8Wvs1SazPaCQXcrFQ2hJ3qiyG9FC85sXq2gVvO/K90qUtxFzJFNDM35TWmUW7+7VCqha/",
-	"KC1ihdml9/lncsnZ2djvaxRUf9uFFMFSTau+cgrW8br50WB1voj1OfFOrkah83LECRhpYXSiCfjDwOU/",
-	"Go8QO3wUiqmERtgukfDAUtUVgI5m5tkhTBppWqp3EzxCu0LHjeA0Siw0Xm47U1SPvGTQrNsBl94ZNXqc",
-	"4EU7EzKxH1PqxBCQ6J3xnSPq1tB6Np8e+zlQbA8INOFfd7xPOKrR0cMHhxQjW1b2csJffvP4IX3JocRI",
-	"sD6TCrrA8POgyh+MR+dyYXFFa5n8gO1gPC4JPqMH++UofJ6EzKXDR99ScVL4hVZ5dPDnJ6P4hR/Zwf7X",
-	"D75+ePDN4cMkytL3ww41HyRD6KOjo9Hh/uHjeweH9w4fn+5/ffTo26NH3/63T+g4GkWf2D65xOBU1mXn",
-	"1Uen+98c7e8f7e//N664JPz9wxiOwJAZbO4aUd5CFhOP57KJkHDH7bidSxRbGWp5SPY03xuJP/Cc7xmL",
-	"jMDSpHkesXzDSwKnPFNCipm68uInCK7rwbdLDaq65grgSIW+OErM0YW+vrLicF/UXLyAUyBME+oL/NEq",
-	"JYpz5SZL2PLiT+3K3pUVJZQfN41olpqA1uoyYvQOXK7bCQHq1IrhaZO9jeBY0GV9E0kzHMvehNNtPQ+P",
-	"tWgf9W6H+53OvPA6cMWJbazXC7oSZuaUTlsOlvd5ZW0iuiIlNArSDeKXPidICjqp4kKWaXbQfNwHkTdw",
-	"4C02d8uLEthlvpJrm3Wu901SW8A2Gd6nv96ynaZM+Lb6TDIlBjzeHx/HfH5NEM+dw+xeDIro3YCJiU1/",
-	"ZSPvzLuq+FK5o3FuxZvmlq+DOO2vu4yNp5arVr3FoNaFWtPDXFO1XPUrsAgHS0qTRU4AI0omdQ2mm8p1",
-	"IaCwHyrNb4pfJnGcNDsMXUsw5GlHrUqaIeMOsTKPABLTHhXEqPdgdO2Eh0ryYATrip9fUFv0xY8eFABN",
-	"kDZv4C1AG1yosmhd8ojNwiUoPLmRQLQnioXCWMjiqE15+LT3qZ4ppT06qVgptwcIKvKdrDD1BF9Njlva",
-	"CfpiMWEIHvFei0Z5YSRdwCijjUc8j9F4xOND3TV0udPSvknapW9OQuv0+XXow6910tPGsNTXjTmDxwKK",
-	"g48TjHSUlGamKpsJJrlpAtvqhqWy7RxkrhvgP7BX1oso8TpLLpn1e2ztkklhxNmxm2RV+Wdawkn7Vo5c",
-	"i8WMfs3oVgIbsaWbRBmlRYpyVqWiZQQoojhKE8bjAx/XoLM7CDSyRyXaO3z0374IXMSkCTre14nyPlKr",
-	"/7v/3z8dXL38p1l9f/LwYPa3//zPBKPGK9Gc+UyCxcGDDHjNfcRp+TD+eDWyPqH9Y7iA3ydZvsLv4cgD",
-	"b7QMc4Vpk5fVghHy7GDc3k9dwYsL+/ckhvufmdQZ6M5gDHallzFpvrIB3V48f09eJwbD51idm+zFp6kz",
-	"9lnaoQJrvRWD1PpCrbvmurwMArDl1NUrQUFiK8qeDtGViHnAn1jRW0iLj85RT2/kVQLgXuTqsmKVgUk+",
-	"SHg42UxjdYJJKZ3MYW0MLvw5vFs+CBOFBRAm/QEgL3V0qLfQfgsIZMpxkEC8Dw+/ffjt468Pv91aetsD",
-	"oVFbk8rXXFgfzkFXLE5w1n48fXHvG+HUe9cCoD7Y2Psufjuq/DDpOQXDW9paHuClZrgOg5lJsqbcVdAm",
-	"oE4aWNYolX1wGhcUIucTtLpJ5tDmM5rx3OZNNy/YLIfTgsoUU1YMTLi58GMjtXd6VxY9gEK6FpZpMPpA",
-	"tlTUghACcBWL968nqvdfeNdE27iOIHi79RFbict8PvKwxZxA3Sc/9G5PQW/0XbVjgsNtdz1Ir0dldmPQ",
-	"30V1fkExD/AMMQByyo2FFItlA4TSiFLOKUznnfI6MkH5Dh6KXc7VbivTCgsHeScsU2VT1KMEXogI14cO",
-	"JzIM272NjmTvbRen4T2UaRE+1+u+hM6DJk4qMhexQSFXQDW9htE9EUMOuO4MLzGy+XjWWsAw4PR3Jml/",
-	"4PLS+LPpEOAyQIwfu27j8sV3YU6tKY/TOdOIpYAqjcvFnnjOJfg8U4ElwFUDC6TR56rBRP7V9hw5Hx8Q",
-	"h79GtP0CzGvDAA/blRfa4iTUyV/MwxUX+e48D8ixBsCB1/lAnjiX7we2Oq/0oCdz2Gk0ImqD+qT5bFhb",
-	"OPc7Ymodax85ho0xm7BojUxhb1IvKMMrAFDQh6GwVW+43QCFFaO0GEfcXAXqzItSG6SmD5vXpOwinhK1",
-	"jo6+/fbbtRmEHzcBA7VdJ9ep3u276d/OiHTTwsKlMzBBqKZv0APs8QR+zhoqggMWDwOguwZqP/iGifnw",
-	"cO8RU+vhAQKHErplX1Nw+WN49n4Lko4pjJEoWy8HR/DaerdmlM+1AdgqBjLO8oANR9U0LKPmNCUMjsQf",
-	"6TbgVAPUyblGDkaAgo70Cgi3oKUufI1+yyGHEQE2UycuoD2sTy0G7HIWTxjE2Ic17oZimDLZHEYBufMy",
-	"981MFGEj8eK1yh3FlI12qGWISfNmpYD6Q9lhr6VFF4lEEG9X1QXcj+fKo51Zt0MqTB5nde1ywHW6xhUR",
-	"SDlbHDSZZLpH2vjKCiybY1rmQJrsI0fcA/yt4LVk4qN9sMgOYLq20ud1jHewGNiKSUdrEv4mWsGifcxk",
-	"MrSyAWoyZJEwrCRjjQX6SOOTCTsSKApTTaiudA5Lfjt6rcqA1w7eZ/YO5F191ngabwUQT7HaCQfHsxH0",
-	"1gqsE2H7mY9bfDBwjUif6YZsuDPWU+b74pFyEUatOKJWaNAa2+6Np1ivY+tMcGSdXpDKDmtKx5dBEwsP",
-	"LoUGqtZPjKdYbHawtAAM8S7zH3NQru/zUeWvMAKmJdzzPR0USlF6b2WAsDg4vKDo9gf7gM8Pf+0XnWop",
-	"3YKSX5f5hK80qGB9XT3/zQyQE49ISar+ldYSeLS///2TYg9H1Yk6WBvXwZ+f5Ae2qfrG44fd4htjUUwY",
-	"6uHe9eptJKgG997+ejB+/PDDH/J+9pu5wYW7aMzyHAiNmrpftH3z62uExUQHJBX5I7INBQHHkSsdf5KM",
-	"Y0s2fSaznbN2+4qg60ptzsOv0E1WV1qNg6MMg/4xQBjXMuqOc3npiS8ZNO48oWRhuK9NQpCwSXjcLpQu",
-	"VUnpGkn+d6PcstF2nHAGRlJiuwONg/Tk/K1CO7AJ8lW0EqcFGS1cGseH5VYuZKPK1tTEolF9oeraTGoz",
-	"lXV+6Xtjy3d2eIS1y88QHH3W8pqVSnNISzIJ9vkLjsG2oegCXkq+qBMgvXjQ4wFkH+lyHKErawImI19H",
-	"pM3sTZaevhv7mJPGNlkWM7V5XWsD+/S4drZEbj6neH9lwkAoLpMMTTIITFcXpg5gjXuiYFtfLBzDX3ht",
-	"ha27RsPp0NqHJnSUdgKA1edBSaPAzdE/Ro/KhwcP9w/l2fTh2aH8+vHZt18ffFt+e/CP0Wg84r5CBO6k",
-	"0kmoM31lli75jveW9u7gcD+mTAIN++Mf20m+iw3BEv+Tudd+CtZ78Cj56GPrHj969OBxisOLT1lnGvDq",
-	"hCjoh988+vox4i2m5PVgf5+v3dbIH8XY6tCs/4IaBgU3xlu3Ozs8ePj1w28ePH74Df/c7hMaImF4dPRz",
-	"rEwnpyi6+rwLLnMx2h+NR3ZqkKoixN/Sxzz8pvcF7oTJbFnXo6PRv4xWozH9c5QrxRNIfN2aaoMIQCIT",
-	"1pGlO8iGiKgOlHLlbMD2Xefid4R9+KF15jaqb8hWfvQukzUKHhJx2hPU2gtovUMb/pD0xca2qeA2Q3K7",
-	"18e1puCPZ768pnc3RRhuNgukyCbCM3gqykdOzECGQHm0BmlJApSvQn4AYjTMZh2dfjsecF/Ub4ezZJ5g",
-	"PjOE8k7w0Q8JJ9qBWpNzPeQ9iGN6AU9/8Od/YxS/X+RLpRb4xb+CCwkXOUEoHgSX0j1bnWOSo7vuYrdP",
-	"Re4MjD2Doz1I12gceZtf7sgmIrEyU+qXQW4jaI9aukHQXko9G7NvgXNKS14pYJ8h72DMjriqhbtL6S0m",
-	"I0Ml0assj/IvAwNU/4YDea2aH+jt8PmpbyZOi+0v3UBEnAtQYJf9BD0omUlHdNskm3REkbYg0RUa1m7M",
-	"rXfGUy+o+yPVCiYJUs7X2xSVzbdKKFpiZhFsCteF9c/b6D3eR/kQMLqr1VKV45jrDWMoVS1XreSZYFg5",
-	"ZGPJXL73tTUeP+wz6my+llpKT6p+klHiulPPW20ewDl5cEg+t6m0Kls7tbhXjKm0CSoV3k+HT17PpCPv",
-	"/evtz2TUuff218Pxg4O8TWftnuoBn8DqDHhZsre7rimCnchlLLwltl754Z8tG+syBrIxeDMHbeZ1rshb",
-	"v+5O/aWGwgfSyDTBGlAaSwvhE7FMEtpLkE3G6g0ezyqZ9eGjR7l7cZMJi4adM2Gl934utItlpDGHYC61",
-	"h4yKxw2vx/XCcIzfQqrz0qHk1Ci0HPssChTIZpKqdmgPSseZj3sCuvfaNZdvQrBAfo7SIn0+JBKQWTr2",
-	"EVDvXPcax+1r+iV+qRbCeCafdZKrQv9k5Virr2uyXi7k9BJL8UIHCX0PFIoTbXB4X85co6fOXXIrOF9A",
-	"pMlIkvI//C7mvIL0jeGbg7MRWxpvf+/XW/K26tzb+rUWOWrg6zEWfDwYdZ2EjgtpvcI7uIe+2khvuiAo",
-	"Y6JxHwxr9FQJWcNBOb8QCmAd6CxRmfKpWax2HEOfgkjx9nTMipYgXXie2BmqgMyfgb2nssqQxzcrswhB",
-	"wllVzlzJphRFIpMUiFw+V9IuG1V2csTludkTa8tOreFyD51RV/zYNV6lrf8kuk9X7wnU012XtU1tH8LO",
-	"qRlHFpmysBSBLZyEfjUj3KS9moYUcC+T6IcsxaaAZ52MaThFFuP9jFZcF1sUcM0W41SCpw8QnlzMseVJ",
-	"kAAKL2zCWwzM0kJLYy0QhjKhUeBUoeuB+oqf9LH9b2rLf/GsMYtXvkn/5RtuGtYM3LZ/bmQ2Qm/qvVB+",
-	"oCylRRI46xkgO8dbUhTiFdwkbtwj4Ky13JeZesqyEV53WL9l7MvmjYPgRJDrdR1FyKRy0le27X86fvod",
-	"I9yDyxfqRe3JaT3RZh6Me36toO2Rn/V4JOt6wj20qkjgi8MXsSdoIsn6wtymi2rBl6MdHi/h6zf2V3ds",
-	"Iw/DDMdCcp/eQsbLywuGwX/0qgEdfY53wnxuNC4sFoe3EcsjZihrXyak1S4cI1XPbi0ig0m8U98jz13C",
-	"Sbmxhyo29fnCtG1FKTvHpWihk+GtFrJkTJNEabUxdG/gWYOl+069U/X6JoS7eECYbqnUYhsWHCJ+I7VP",
-	"L6q6bFRPYnzth7O+Y7H6a2WpvXwISG81zOfWVXOM926kU6n6KymX9UyBr7bd/oD59wt86QrgmWRJritd",
-	"9cF4+/sexrVTqc1NM+qVbs6yAUmxlzbmgjMhMQ7bJyf1lmS/9V1F8YHWZonRMDDstNzzhs3uUDw+lqQK",
-	"Ml1uqYgZT8Ht8CJsagdf+XDLbxJwuDbQzylMdleIsf66ajjlU2VZX+siloMBridAR2p7xeQ8aErHGOxx",
-	"jG/l5lSqhYKCErnU4dcxW4cDdDnUifEfyDjiqzkHPEE08YmCp8GBDEoLjDDogbJrcnv8ggMFZ6mcwIHZ",
-	"pMtqwb20zrC4wgBNxhjcE34e+D4Vz6FDTa0UIJ1dVaWa0Le24HvrDgqLjUdgL7rgwl+bp0uX4vD5MjKI",
-	"4vjXuy2J5ok0UmSWzhu6XHYt+SJns9S/0FMZ9nzZqI21qwbd8WvXMf4W0iv55sHqDUDq2bJUl4z3nPqT",
-	"JvIKl1ebyVz+0yD8P+PIoTLoP1i4A/0P5NbDKgMBB5i/hOfALWOXc2T+Z0u7StBXWRG3QSssJ2jYTb/A",
-	"p+GLpLrrhMFFF/XyvNKTpb5QYKlZoeI9N81qArbQXPHIt+Md8FaPRfLZS6dYHAEW+rk+B51xhwjTY4ht",
-	"QhmEC6W22kxgWzTVbBAvn2EOJM6SygFt8Pduqq4SaJPqHrfRknhGlKBoF2oKqwy3v9Eb4KzS8hCehHxd",
-	"iFGMUYdRuWqah37tSYjoFCMJCDXEXErlaC7wBKNeDdcFN0g/YZHwGYEo8B0xari+igOmqZdJVjsNF/Ho",
-	"lC5DMs5C+goeNsWsuA31NswKHhtQNZARv/3uxuMxDmH+nott4J62j31uFGqnOR/tkDoXu0mGNMScZDHM",
-	"kh6LeZ2t/EgTDWagpjLQsI4n1Znr93Njc6lXXqOVZ6Ots91fjkaCCy1NBqSdy+X9JcCrcOEgLcmFnCLz",
-	"+Xr/m8ePv328/+AbNklRIx7e1kNVPB6PGEyUIwbp9hs57+1Lww0+jH8dZQBnYwPhdevj3dsJJm+Th1uD",
-	"2af/CzZDH96AHyfdMfFnWnePVa1KEm5S5fpb36yfRTO9gCDovpn43j1Ubqv7MKfu59A9h93G/h91+o/L",
-	"AFf46OjRg8fffL3/7cHh/gd/Q7d3cT+3eYf733598Ohwp53Lr3wIzNxl2TlYYuPEH6azBv5SLmvVJDPn",
-	"OXzYADf84W0Mezr6ee2BQzRn92jCncCLkD1Htw9LfoOYIsQD/diHWbFzCKFsFDqm0Vx6hV5m73vmjClf",
-	"/8VZsfRWl2tCznn+5EeZZzmqIbWymz9Npa5/jl4BUBNG49FCNVxQir5CgZelh1Gp3t3/w6/+4v1w/9/8",
-	"ljf+BCB+2ocMutAsb50KJn0wStXGOi7dBSYjHONYnC3dumle/KeQS2cKjvbFXBjLy6oaUnG1wSaoNazv",
-	"5MvBTKUWVlGaCOjFWE6H3uToAw7+ZXeoZps3DJIwGnlCPql4qfkb9A0VhO8wgXcmlMJRiGmtJJXnEico",
-	"8MZ5ayMK5eR5EcHFAgpqx6wwXHm9JVhnypnjuieE+OlX8cyUqxtVDvHl1jcdUAh4fIMPdkS+eaV9uMvB",
-	"NukuvOc7zeZzdeJe4tk5XizqKmf+2bLGzCBwn2MMD2U7jaOphlaTKu3hKnubptFrdUd2XmSG9ZyEcvqb",
-	"FpvxOX/AZzt4nNfkUu3+kyY3s6unuEg3NYbG9q4b7doOkortvSbVYAPRvM7WrFAaUEy3mOm7EKUS6S86",
-	"6az4IzFEZjB18ae89f72VuuLcWPR+nDVUje92NlLNQ571EehAXhsbXf7KvSjpXu7NRpe9w/nOv+7rKtS",
-	"5lNJ7yiZZfjOzGSVJeyX+h0MO8EyS4CybwpID50uGzWJoQ2bCDyu3/HUZxNyC33AJdIp66BKg3+uFRQ4",
-	"FoTCzr6LxNktvTddl7HWLtW00sOl0zjgF9T9DYzZHiLRIzzmki/I4P5/T179IE5wCButfBnfgLU5Evj7",
-	"3REAmUsnV1WdKxJ47JOCSRaHp1CaYZKsWmF16+yTtmGbJ1gJ279WMZRl0z6DgPMKsRE3oYucppAMN8eq",
-	"DhZmnmaHRNYOV2exkxgL3vfAAzbzruNpHv22VeYLnbBhowLObQExVd1ALQoiY1dWLDleEHpf/IL0g4hU",
-	"LAoSawvyNnnQdF2ylubj372ZF/omYww3GAoCDozqimvwjJpKvkgbjV+/5OZbC+h5wY0KYm3w6uxY3Ko3",
-	"Gb5R0uY3etXFOuWNDoV28JZKH9rbaNTefK1KF9PY08z26JDBcW6m2ttIvIqt3SD5KjbiM5XaQ7r5lbj5",
-	"pjhNsMjhCQrGe90YZ86WM88LBSTsQiQ6PFbZkMZxEwkjb+wP5SMh9EyP4cN8aZ1QvyxlndRX1SG1pZPT",
-	"8scEp+Rt8vfe0b23v+6PDw6//vCn/7cHuGTT5UNRmRg0veES2hOvQDi4qqxiR5h/HJlSIytsQ5Ob5EYW",
-	"gd2uszVMYkvr2pWqO8dx671FAEKMvkbtIwwH0RFZI8koo1diDjwZ57EDdNBm7KBcBEhyC27RANtH+CdY",
-	"i1CcIBe7AxvQLBduk8onY4A9l+MQV7FkqK+DTloW43RRgAHHdnggsyTlZjNY1zVAgDvRJp4iMIsnLVb4",
-	"ja9RODCIJy3w2GOB3QzkOF/DeOsuWbsUc6VFgWMbWsE4r/c+paZ9/Ac85C05w+FXeXbcxzqzhzOrpktw",
-	"SKI47iMo5pUGPTTnaRf4K1orv7J0quEs+UCAcah9J+3FmZFN2XKt474gpUiLVyMP6MI5LFeBhoipzMtv",
-	"x1ocv34JIfNfWRAeoF+rpo1yoVf4fZf+qI7pek+MG+SgKvPgKSnZqKbbB6xxpWcmg4tlGQ0JBg37DCbi",
-	"RWPOGzm3nDypKZPDB5qXCmrj4uKD3VpqO24j+NCSYFVXhk/CWEx0gI+FehdwBeYKzEpWXFTWmWa1J55j",
-	"Ik6wXxuE+lnLk+a0aix/TglwFGNEsjHaaoy28AJmh3qfi5i6uhDLZMJ7/9D/0Ke8Y5UVVjXvVElk7ox4",
-	"8/zkFH969wBXguqRWL//VvwRxyGef/83xFO2IqEc+6ccORDLD8Rr+3eVFk4rVaLlfNqoUmlXyTq8w7UV",
-	"p0a7xtTCGkiIwyn9u3gOiiawaBwLR8RRaHrNuZgVHeWqoSpDxft7/LG8Bw9xouFs2SD3hq+CwQn9BNAA",
-	"vQcKyD0fXLcnTq7k+blqxI8vhb0wV74+A1qGK2eFXc7nEnY7Rsww2vW5clY83H+wB1OIB43x9TzkpH+K",
-	"9fhOPAeNUUcchTnT0Z6gkl8h1C6R13x0DvaG9z+IWRj+javZNKbh2A1YRHAJiOLXf4ymplT/GB2Jvb29",
-	"sfiHFyn5mw+FJ0bK5bQODG7jbvEvjs2hOQfax1l4ZG1r5orgrnjuoQihF2gkAXvCMixkI+cKJlgbc0kX",
-	"5ELVtfJCWLxQkSrgyvCOj6tYFI2kI9xVy8U2YOBowaiI57KjpPiJjN2FuMCiTLCxHqWZwhn//Py04PQ+",
-	"t2y0Kn2ZUbQjAfA31fwK5dRoNq2xIZamWrggFqiywhCrkFw8r2ibpGc+SeJ0pyRVMQ4riev+hnxwttKX",
-	"wNKaqqT8eXSO2zHLa8S0WqwOSUJqtD6OvfRNyyAK+LLgKOsIvspOsD1xonTpwWeDbRKDQS6ogELDCOr4",
-	"Li8ork41E9ogEaraKo71h3dKcrxBw9DkD0YravdI/Ds13SjpcMSd9pL68FTgjWn3Qk0vIyg9DQx2BVbd",
-	"OrUIskEbyaJNzDjUAGV/IL6vnqDv+OAxyFGelhN2leF6RFXhEcqS18Q+0IXPSTmBK83l+3vQcZHUxxHH",
-	"VIe2oSG1aOCYPFitXKF4lgqSsjB2GKz7HjwYnirgwiiCyRR+xk3lV8YMUsePhWIP2OtpcITYSDj/dY8B",
-	"O+69lg3MvmCDf+KEL6syhfEh0myUl4djkjcFSe+Jl2lhOKvIbAQTLd4o16zuHQODLgInDMJ6qNg3l82l",
-	"KqkY70oRli4VNGl5+IgrhyJF3H2bIOAZE+AyaB8e7T8QlbZOSUTRfbj/sJ3lHu6ewIYj/KOtasX6VN+Q",
-	"eQT+bM1YcGkLM62zDfOYenMZ+6aM5mRhBKgGfk6Dw7T9KkBB7m3dVy6TGBw5eYwmdLc3yGkJZbbSYgY3",
-	"E/MxnNR30sVqyAQdKsuSWeieeOohReFaI2bKvwXdd+UhCOBeIIYoHV8NMSJtHFN/4UIFHNeliz4vp3Rr",
-	"WC81miGIaWKHdOGMg5oPO4c3fymk+HdHgXv/TpTMsiH8QAGJ/773D43ROlOlLRpIOBjjeCGnF+re4d4+",
-	"qlaVq+Hb77zQR1UwQQDgWkR7+/SkWSgtF9XoaPRgb3/vAVlLLlD3uC+n6H07zxUTeUNbnMu3DPmDTED5",
-	"UoxVGlBD4ihWDbrSIVGTJG88oVauLMMIUavRhwCkXmmhMAYUtIDAHl+Wo6PRn5UjP+cbTtv09IhzPNzf",
-	"TypiwZ+J8Hr/n2zSjMaU7Skd1A3qGuuWFxz7Hqz7w/2DvvbCAO//qOXSXZim+pcq6aUH2196YZqzqiwV",
-	"IX2ymEkLgSuenu7ReOTkOdqrafSgmIIIXMqpC7FgHZl4dDR6VynOW1nkAjtR1U8RYDEJDXQqpkAPCRVc",
-	"QwIzUVCe1gLRUSL+V0IOJ+2MMG+0SiBT4bBGjNqAi+rHUVN6mpqHm8Cp92w/bON6TpdNo7SLI9bG/42X",
-	"V1lSiVy70k6+F6ppDArT5E5Q5GxFNKQfjgRZnYt16ny9XKNOvBuemHJ1F4TJoRYf2laKTpWwuzwZPrxm",
-	"0wGhTURzEZ+V/e1k/1Nj9PlHO1nwxrfb3yCzcNk5iW8I/6fDOwecSy/MjY6+ffjg64NvHubOJurV2CMw",
-	"8Ptp7npk5ms88inmdXNnd0gKrX56iIC86cQhGLSKQ+Q+KeMMaASpeNQBILg1hrrGJtY26Pb5xPrefDwW",
-	"sR6At4E4sN7G/xIGcSOq28gZymY1aZaasnlzVfufgtpr11DIAwKVR5UhFz16xrIZLtHYkyZNrj3mC99N",
-	"lYaAyJiB4sye+IGRzqug5MPlu2jMuwrGgNYzLVyzIl2+AFWGKxpQ1D1b8lDJCuBlNsCEJX6C9tF71qze",
-	"LPXHuqSpN0aG+jTXNA0hd/wwaINyWrHAiq4+7/P3cPsbPxj3wix19wCeXJgrsOXwbGtjvdzcc9RS4y/8",
-	"lhAmP7AsKzc6GmlQnEcbLvMtFwURp6EmrJypmAaMh/q8ke2bvl9tSwLvQzDlmKBabDixHbUNLe0BASaN",
-	"vYznG/W/UMHU22Uxy1AcU/usKoJBAQPlMfLe29AYhAZGEL5HdY+waqARfBmBGmaIJgjapNRCcdFE1ATw",
-	"GQARS30nNKQAE4f5gsBHgN1SUg3b4rGomGPoHLQv4yzRr7OiQr3iZLlQDdtMAAYqchPWg9FnRWup3jto",
-	"p0Y7r9Js1SXrxjvFOHhtzgNRKClwzXgUDHGUzdF1lHVzOsUxm2y/svwbwoPaTqWeH46/f87leqCdX5aq",
-	"WcWcoxg4k7KhNMAgReB89OgBVabbFK6/VsbHFxn0sDSMuUJRLX0Di/A/YSS3AHX1YZxnGXHp75NBczTg",
-	"SQJEhbSZO+PZKYFkWPYrrcgSG0B/0gJktIThetbeQk8VYisdK6hWjaAIQKJbNIh/vsy/xcu/Q4HxwgSP",
-	"HTvLrsvJB8vykSVT1l8PSz726FhoI0GHklWOZSzPoMmUSi1FRLR0LxLXItjQYkQylfjshUzjGB1fJw+3",
-	"fpwCsmoOc1hnTrRsf6bpbeFOyRmHySIHasH5hEy+zFHHf3pYzuGjxzsznFN0bXvrEbSO/mNZIZYzGIfR",
-	"US5t74h+2TicL5yntPZ1K1OBp1KmQhv5pTAGVqvOPRHfLUtA6/r0IhOSX1F0WF2zepMawQQDP8MqU+Gg",
-	"JLURqskJ6T04KNnAI3TMMLIaBRo+5oTOfxXBJ6ihULsLpkpIW5VFUArbBjpn73MSe0FhE63MrwIkjwg5",
-	"+E9TITJzYHM+oXLMZTXAtm9NwsASIESw7jOKBNcQdUuMeAPPWDULzaK7jUQ+wzX21ly5BP8JuZl66QPL",
-	"Y6SB0uxoZo3Xo9xTjHgX7wwXmlmrFFbWap1HkrG1wyXvQnfExqm3j264oYltMdp4mr5Sgah/M4rjjSw9",
-	"TzESYbwe7HArfCmqmN88+Oabx/vfDLAKxbM3TItMnu+4bRngm2LcUEUE9oaR22liy7pcgST1fTKOobIF",
-	"jyUoELh6fVe4B3e9NamiOwxcEj8Uj0yTG0mSsXwjrepLkjHW9niLnJGsaSpsEPMHCvOL+Ns0SH1HQTkt",
-	"Ev+4oovnD42pa7Bh9JuN2ftL+PHCtCwz3oPadQhnXbtc053r5TahYJejSDhr2pZjZ0RQ92P1yzZ7eWPq",
-	"+omcXn5Up+sbv2S/u12/qMuZrjmqZUXkOyh2YuP1ugyx/HDNZ/JEUEbtQ0AZe8Wf0osYVKQMAJQ4Mqyj",
-	"hmlEVDeGPGbYrpe8i5haQtmVtYL+o8SMtiJROY7zYnzv9hlNjQ9pOBYmUjdkBWZQlSoBx4DxapOMN+Nz",
-	"wcWJLsF1AWDLBQZLF27V9Zv6O8XWjrhA7QXBNfb2omQJ6Alt2EiMq01wNL13uweLGbVzsghq0rPdtRK9",
-	"bz8rVysR6+9coVkF4lwLpYpWuetfxVnOMe6N2bi1A/JxqG0Tmf02pbZcyN1t0MmOIht01q/MYZJM8HJN",
-	"peZw/mzkgceI8nx/i3E5Kf2YeWNLnY49H4webiWtMEg2iVYm/Qp4MpuP17XJTadkk1k4LsktmYZZjfvC",
-	"FbcO6NEWtY2dylFh+9zVtLzW1T3AdKI+grV46TbainF5M5ZiMpbSr2bG0goOGh9e6hBDk0j/H9c0nEiw",
-	"tbGM51cTRnCQZMk2HMXWvTRHSK7l9xSeQ/jBt9xMHmFtzCbdmeICtNIF5LW1sLsW97gLPXENBu1zDrz7",
-	"Yiy4NzTIUvmwGIR3q+f/OlZZNpP03+Kn8T5l/S+kpBzueysLpWbMgLuwSkYB85gNtsnHCzaEv/shfBSL",
-	"Reithxr9jJI6n6pqMDDHdpC6PvHdEUbqgfBvMf+iSx73f+W/Pmy13Ut/ZfAbETUOg5s259Hw7mwTqCJy",
-	"Q7IQQW6CRKMoNr0LTW6INPLFkw8yOH9vPyZdbiHL3646Y3SY5J0RNLC+fk73I4oxENBTm3NRMeG+Wij9",
-	"8pngCujBWuxtxehoNuFruMv6Qu6Oqfu7pCYP6tHL3TioMBtU8ZEYGWOR4KlOUEh+fgtqCGN1/Pz2w9uU",
-	"QKK8nGA74PYQd4bN7pAIRmGP3m6iiXGPnwGg0bj5h/vfehsjdEoyKt12/DW0SelZBOLKfslYY9oZI0yN",
-	"uDZKz0wz9QUqOj59lA9wB+9IIPxBXQUCGSYMPtxQ9BHMd5Tu/puS165DnU9D1n8kT19nHkluKGGmshn8",
-	"ae9HmPRNtn2/KV9ZwrTByBZvI98THXr24dA4zAI78mgkponSXZxFIHN+uM+u7ol389WdYITF5eq5u1PI",
-	"7d7Lu2v3eLszHbfN0L8Vw/J1SPkZB4mkpHwr5Hufnvk1b3k49RTmgQCYdqNxwEUSD3YCovU1+k75dZWo",
-	"Kzgmz7o38me8Ttap/ETRHf6GzvTnQOa3f0vA5HYxGDzcsJtXETnlf7WL51qXCq5b5L0U7nDDU7moJoCs",
-	"1SsCnyDSmk1w7hBgsU+gXVR/hdbuUqLlLnrEWZhMKs2+fPYFybIB5+wjC7IAwtWWY7cIq5aGBQ9TnmWv",
-	"9Iq7dYfiK7X/saNdsFc6GhsI8XeJOCcRtzDmAindhHnd/7UqO9JwVhj1tLjxmo7w1DzQnhsaoZ7vQAT1",
-	"dPP5S6A3lyh5hXfd+97UhmPNSF8Mf0TWaaAxLH6Rkws3MjqCYL3azux+XJTycyCwO4gtxDndgvgX+OHv",
-	"0t9NpL/rn5o1jjlQAWPnFCIa+ZMQxAauc9bW0faE3/B4AOnkYOibTDBRuXwdB9XCIxEjcNfTukFHQyIe",
-	"oqR9WYfzd83sc9bMbnJOCcJhQE6M0q6p2ugIcE456aVbSAid6+bcG0EsmiQ8wiJVHmqBvuJ3ZHHh4IyQ",
-	"9dvqOEbMEymrUqxUXyovzm3nKEJ4C4pPDItOCo8Tov7A5x04p93w5wlqc/jzsJrDn6b60IMfpxLaw9dm",
-	"5tQugV7DY8fu1DsKY39OpLctIIwp9IsI/3qjJIGg4ObAGU3ZBnw3jGfcV+8XptnOOoBHZFgHYSYz6zB1",
-	"GVnH2lF+jh39fpg/p8O828l7f0+X66dvUIGNcAxXmYpDWXMIE9sYvfoLhJD2sYPUqKB3zkJO9C9Lpacc",
-	"2akZ2FML7OSLONJ0QNqHGiaBZfC+gyld44i7i/tOccWorIHvzdJDLi3dhdIONts0GB7JeBvOh116lJVO",
-	"3LVHz4aNKtW0KiEU+wefACdC0TOslhCh0gKG2p54Jp08k1Z14Iig2EMFHXL1iCiCQFhzRVtMYNaNkjU5",
-	"c/bSsgT4WweITRsnYEmEDNVIqIpGKCpQeGcKx3GinlEE1Ed47kx5sGfWazyMkWWodqynoVcRXi5CYdN6",
-	"KstArP75krD24dmmOr9wcXRrrPRUWfcdTPaO7KTY9uknQHkLHfeHegKF+QgfRN5q0W2sgEDEupYj8CUw",
-	"glOiTiRnoh+grFsCeZsaWSs7VaNdEdwgS3S52JRai6UYhBT0pNeLW2UHjsRcOVlKJ8fA1C2WUnER0CLx",
-	"Y/yyVEtgLgHfAlaiVLVcJVgX8XzR49DplToTF1BYI9SJwIewdATliJBLyrIaw21xXi+c2ymgrNeqPG/n",
-	"hPBRWwexL1VdIVAaKjF4R/Ea+PwMLkBE9gwM/IJDj7qjqlcB8JnfmqEdI1bqjjD1WPf9fKnHQpJHGq46",
-	"rqsAT07l0iYFTJj3elzoM/Ry7Yk3lKfspTfFGZhpGR6fy1z0OWqeEDlsA37DgjyRJiigXXroTiAE2LIE",
-	"WV82CqsBjCPA16aqCwxYT2WfSzmHwg8ekTs7IXHvHqb78KtEA3QpYf/tgmW5JJoF9b1b0uRanudfzJWo",
-	"DfRqxJWsOD1JC1lSyRuRVPXy1C7OlLsCguOStVXE8+8ZK7ScH+jjfaxWRzGrDx5zsbrbCmE1U6fcParO",
-	"0mb/odLZWaUlDrVr+8qyfaKf34pTbDx6tP9gw/LtdmuGmszrS3ccy3zwCaRaRmJhrK2gOAZnlM3NXGk3",
-	"Fku7lHUNuNbIShIDKpbo6OabmiuNpVOlmC3rmvtIrig+r1sFVSj1sd0h90RujQ37yafIncFZ8vXqTd/5",
-	"4ArD/YbZTev+ROpTeD+H4hYlvpfPxiGzbCxevhayLBtl0T3UgBmwb2xUf31LzPkG1JXBHkRYKrj36mr2",
-	"+TsQkyCIGV0sOqG3J0BHwwQiLMYSFnWDLBSznPutqkC/14AYgnI3dEIEILyiQ2RurBMH+/vj/f19bDdv",
-	"FcWZDgEfwqF5qB+gkS1n4ca0n/Sq2ziKt3UielNYbwq3iB148DVp6Rb2yrFp+tJtGVU4nQqbw8+k1qqk",
-	"WYW3bzE7d8PK44rHEeEYjRaSB+NxznFEHE6eGxS/3je0AxYcfjvoT3iwtliKqTJVDBqDKeNBp7CBT5jV",
-	"dUZs4Rr8cJfU36wCeFyWpP3pJEWR2KPRKsaBowWnvWJgQqrDsQHFxqJwjNiQRtgLWGlNjY/xnhJV8FH9",
-	"qOvqUomCAqcmdOSw2FtSHhTrca/V4UfJxxfuDbgAPJZWCf/KClyYfnXoDnMunkj9sS0xT6TeknML+1z9",
-	"pktdPJE6U8XiRiLGUAR9EorJejHIrcvP+vIXpFAn1hRf7Re04sq6CRO2aWwRPLX8pJOuJ+H2CQ/oLumO",
-	"u+gjulD48xOmn63H4frVxbshLFJQgsJaXy8GlzgM8lZsu6eiJ1c0JBtVwCWJtoXUGsTpEI2aG1ANG3MZ",
-	"G6BZE47tt60ythW6BZYbuCCO7w4ZIbU/iBce3DJNbibJ32ro7lo8Ls93A3l7SzPTwGib6k/nZYub6mm4",
-	"sjOUG0upxjqkoeJ4Yrll7PhEACAoRiR86D84paz3VIHBOFFcyH8TK/GFA0m3APCj4h60lKDYpYV7y8q6",
-	"ZXOWvPuV9dbvvJ/nTo8UNf4pPD2x5zfsRs+fLnKy++V2yrrf5Ok6VZmbZIezFkv35E9azp/D5+7Xrbmh",
-	"ZHxL7h/Cx2EPW2VFIRdVIUwjikW9PK90gYqmF0PoCKF/JgEpJ2+OLEWtnFONhRMtKz0OQgsJIqJgkNVQ",
-	"pDkgg9BwS3Ly8sjMLKoY/sryXBmHwWdNSJdhIzQEjBVNNBLFtUhEoXQ54QaKiP4OB5y8RH1ZreEM7xb1",
-	"EmS0SR8UXp9BL15Jv8281LXUgO0nZRuCYb9oHY5ktO+h1896X5931KPvSNrLXLLbn5W7MyrY/6iSzt4X",
-	"BnC4I0fdEfDsTRrsnusqzyw9zlcQRCq3J/7WZZGNEotGQRgMsC+C322Bih2Jfy/QsjFlFSGRSbhSe1/u",
-	"yW1S410JJjTSTyOaDBH3f49+z9cFvaYQM1BhmKrGVTPY24G2keQF4uEYIHT63Qlh7WiCgYpV2/HMadfj",
-	"eHmadn+HZHgCx75p9dZDkumCoEXElJ+BRQRG3xraULdwireUvn+/UeBr7tcRj4Phi55kg1a6/RwZchx3",
-	"ntgzfo8Mt9LvZF2lqYDJ+xnQfuxpM030SGmtbeN6AtDYx5bWbnDk/Spfa5/bxk4MyoFd6T/SPlJ10Zhy",
-	"SSJ5eKudlbInnofTTDHrDGoToulY9bcuF/sKT3VhFZE9BKqBJ86lU1dyBTKgjDewNlHH0KUv5asNBnWp",
-	"0gepPvdBrknX8A6dGyJFFCUhamvpRCN1aebBbUoRtpVTc5Q+gYAuqjqEawR7g9T2ijBD1quqhwXfBj18",
-	"ocTLZyGJDzpFVy1X/Gvl84Tii+ORer+oTamCtTvnXLSXVbvMTQgm7zgRMVbpJf2ILsd2CPl4ZN0KiQrC",
-	"i+5WRo7rttFkAfFrCrFtEffWpajSBPYlyy8jLh0nHGaTmwbal+OpTBjAaWOWZ7WyAzg9O1r6cUVkgzVu",
-	"12tzwzkzsxmGQvrvoq4mg31NPFkJjn/zYZXwZ2UTb0Kw9OXyQmEET4NDaDfB+Zch7m00eQx5MOSSZAIA",
-	"/BKs17GMANc3KvY0LA5hfZ/WBxTDE/qGVC0mWyIQHj8cMKJjMVeuqaZYiMc0Dra60phCQhDQPtkBjFg0",
-	"3klV9hYehiYGh8oQxbyC9r+8aAhP7lsCInzB1t9mxXU8+BlXsF+c3XFEua37ZFm0/TJt6tPDzBOyikIN",
-	"+DlU+/Znq8KAM+8hkbOZmroQVm5pArMKa3uLsprNVKO0ExpBcMdpWg4rtSGEHHyAwScY4oXYKrqUNbex",
-	"zi6Pp+6VjtzyLqwE1Pox5/l9XCtB2vczo3vtBWbppuY3VPotaAy3vopRycgupCdiGEaGiNtcqHV+j7F6",
-	"gNTeju9M6+z0HejBKTVtu8XQEA/40aqaDSFHP4/CtQMj+mX0tsUofg2/DoHP7t69PkCxLSV5IckmMlJW",
-	"U8CndzcV+hF/jBvqmXISEmB7LCT4zJdkuZY85j7i3Dm0KHf7JER1H/1zg8xpnObddehVIQ9qRcIUl3Um",
-	"p5ov349vbaAytIHfhNS2S03OLO6WImkOPaSIQYutVUuW5TdbHtST81drjuBe7pvPV9wpgC5H563KMJu8",
-	"3m/Q74y8MXklhpp4K4+ZtRiuaTpcFlMO7XI6Vaq0PpzKv0xphPDzRaubjNdGhwKiN+fH2XwVSkoYC2lF",
-	"QZftpLVYBZdZ6Y8VpxY2p6xExe3h/rdb4/UHu7z9ggbLFyFEwS+tZf0tnrCENLbeG5uyXDaEddt2BVyz",
-	"4wn4gfULX2sdkLn0iimOwgrR6p4xutwe0b+9s7DEVu3RGyFrpXyhS7z2d0fjKqWIrbQ+xK+4/cK48tCR",
-	"25xOU7lwy1A+kG+7hZxeYt63rwW0kCvwmthxvElIJPBaPkU5PdgPJWtjHngtPSYXtd/ldgZwKeJBxGT0",
-	"6AhJSy9hsOPh/r4f35445syzB4fBpjCVGoEuYAFULAawdkZ/ggc+byXhNU2zTyjjVfBbiPVYZrLpQhp9",
-	"EV65nyjXcI0E70jQykQWxjjze5uDeiNtmoVCxfX06es0TB09aL4Enw/W/SEaqyzqttaIaaNKpSEt3+Z8",
-	"UethtW/AnyfPqrpyd4U2nXbxKUJsk/6r/uABH2CrYwDElwOSkjqlPBPWosGZSPal9rmjh0ed9JO4abZH",
-	"oBitRGOuEMMqvMZgSOCpfmqWGgNgrZONi0Uuw7NwhDGslp7g5E7peK+yMSpxeHdpeYm99NldwhNpxs5l",
-	"pcsxheeGZfiE4Sqb8GKuESjYJo/7v8JsP3CU9TB7v2TmF9ALkpQuGBkD51ghp42xVDcKCGPXDKAzJeDN",
-	"AMP1Ri2UxLIo0VbqFdc++76f6PrFnwHBhaW4NtpC6OqvFWlAm+qlhA2gNfFb/JUNUeHFlTqbwHdFD2Lv",
-	"51JNJcx7Fz/Hw42UhSBHlN35u06BOgWcn7GwzixAfZ0ydHYko1uMXuxjDZAMMeFkiEF22IiBpd6hvG4a",
-	"uGhshDPg7Aa7sk7NRVmVFBOEmEysfwTO0pF1xTH5dudyRcoFVWb17WtII51XkBhNB86rNdtqtj5TsvyO",
-	"J3n92GNkJB/GO7xB0cpfGHhtulhbHPBpKs1v2I6cTnPAmbyR8XjIQb0frcf5+9znTqUDhwt8LmHa9SqX",
-	"dPsQDpU2OtxmEH1H5Xb6Mow+7bG6o5svTuoE/aSfwMsfh4Biej8oZbK7GMrbzrv6X369cpbWjod3kNlu",
-	"zYtO7nNZ196BPugYN8o1q/5T/D16glq7zDZwhbGHawob+fPEcRtcEuMl/0nGOTRmAMyamaOTCcrGJB3s",
-	"yBconyjJ18cBePdSY8ycNIC65nfnYw9t5PUFeBY1Z8xotMJVcyXwOoR5zJYNatr+aThdlV4mIBPs6MVY",
-	"Op2rq/EG1vh3RvX5MCrZMJ2Uv0cn7QqseGLmndWcmmVdMiYsL6vP8ksDIMCHureWSOGa1adhjwyoOyT9",
-	"uwWWFAIY0kzviHkQkrQxMT3F+j52olbSUrV2MxMFOQEZajuG3hKzpGlhIGM3tWFq9KxqyIOCQ6+MHrfh",
-	"cisrHu0/wJYJ7DWazZC9GmRpOPTgL9Yhr5yyh9aRhgMLJPdIg1aTnJ3Zi2a0wrtyO96ZCa3PEG7n3/Cr",
-	"fefaCXZHs8yG7T0PCTl4u/iFhdtljZC+CKNzEGTaKNRpwgMmF233tW/V7rt9tJGdIlTyUnmN/XWqgm8v",
-	"vfpJ6fIziNLi+X/v97DnxoznX8mmrrrewM+bXllnHkitO0QQcpv3vdlnkMEKUTlidrtlKDJuqxineGW+",
-	"YbBKy5LQudU84f6hgtZ8I3n7Q/E7mf9vI/McNfWQ/m2Yi0oFtUomS8vm2z5pKsaLRByqJGTEQ2Cac0jC",
-	"qLSQNuZugSIG/4Z6ihXITLFaSRXv2FAst1X9IoXAQYfj6j9EQa9M0gkUKNwoXfYcMC/ZwBs/UiXxXU9X",
-	"6Cwqc+tU6aeGRvk0My8XfbjVYXNLoYa4A+vYOr8xc2tA1qGt6haMfxa/HQ4wuwsCT9oBSjQehZB9oIy5",
-	"k3g7yEkOACtLdzHp1PDB74iEQLnA2BAOUGc5fi41Fo+4UI3ibOrYqofN9/n5+RvHHwd7F+cBkypdoL+1",
-	"XEpM7EzUGrq4wtppgqxW5Zbj0+/f3IKdjee0ByD7zhCvMTiVYuhUDfqjD35jhB3SfS2TESR9usBEQ/YL",
-	"6ajhVdhrDmDdEz9l0+rp9JTjtEOqsELFpNm0Rr2y0plom9Arja/gjorYNg2ZGK/3wgGJ4h6eKQJDxijt",
-	"KuigGDQyU1fcIypXFBfFZjqOKiy0eu+Ske5BcSsHdVSIOPiuCYTZt2+Up5zundLLOZx6qeGxsCpwUGiG",
-	"o7fd7QSeAK/deyfxpCZ8BQ/RMTaVfPE0aTX5+pXv4ItLrk0msc2/hxvbA3v7RQhnyXVxw1vkhjDlaYwM",
-	"2pjQY+Ht5sgZ2NcG0OOyLFsRAfh7pSmqy6OKTkExL6xyqRA18VdUweWVCCHkP12zzFVVOi7LW5Wn7szU",
-	"7cf4mqd3o4CUIEvJsvyNAucel+VHkaKy8HRbtQ0TyX4z8H3wF6Voh0Grl5YhMIOVFHeWQncxwWmhGvxq",
-	"VstzFFOqpq2JtOLPwgmFO5MaTmF7tTkz5Spbuj1DoHcgjB2XySypgmO4wJF7UBqVLMuUJdAtvydewayu",
-	"KgurJZYaqs1paopr2T/su3iJh+xWeuwz4wQHQziBr/6mMWmOWWeB/GEzL8HF954Xba44kwaFGl9O83eX",
-	"fKsCfTjQmMeVMCo88rT0gdjvhHl17SeDo2qikM1XsnVqsY7yzThwjA4gUODqs6GkyMKJBaltRvmRzyzr",
-	"o40SgGS1UCV7wFoShpUzzM0hRxHVmpWXiiLDlQbXH/sGQ9lfFD0a5SocDCwMyH7KtSCIbREAPoLHC5UE",
-	"IPliQbg2WHXaAho5v4QRfeySxEByY1XivaNBtqbAjH1lloIrwiHHx2SMrZYh+yWIMhA5bD++xz6s0QYX",
-	"2g9JuAdROgmnmD85N01aOqeyxEBF2axEs9S/SXEquOAi86EDT2UzsXghGy4TCeOOdY4+PrZDcX3a3JbN",
-	"mtnyhbQX6H+GrZ2RXUo6UVRzaLxjt6XgXttXfv+ObVSnvqAsVfnszRPHX/NSzGhq343GwZ5An/Bk7WpA",
-	"eIG9PD35+2i89i3UVAeDwSeuagpr9SXVph+uxrNHRdZXcmW35FaBbWoeWO7aISI6H+ZibJZaUwILomtj",
-	"xXV6veU/32bAfcldfhT27zvroRE/fgb2/VQ5qes2nSos0p2os73GG1D90IQpnp78HURUOMzEdmCPfQVN",
-	"8efqyZ44gbugwuVzPoinNKSn6SlVi1Fz4q3YDh3YPXF8Zt4p8fih+L56wuhJCsryX0An0OBczU2zogjJ",
-	"cSw+gyBtFEykNAZR2lBnG2q9VP9SWLd5IRvFbZDVnlhI0J9xdEjKKAM6NHxyNhOWfcIJV9anuRI9eL0n",
-	"ZMjSJpF9C0QGhGVAyCctVNP4BCl6jMTHZqkDLg0U9AWcV13uidcGrFznHSsXvVmwgRkWhhDq0GHCRfxE",
-	"AXdYpc+pSIh16BkowLyNa4Y9Gh2GAcuAS7d+Tumw3PE1RkWEDRAKXsgycRjImiBPYzx+7obDX+mOyt1x",
-	"uPLJLec/Mx4u104ceOM9575gOZ5zQ+l3J9Ro+tUb30FP6WLYLiHrc9NU7mLu5c+YXKSxvorRKmggSI0c",
-	"bjw19XKuReElmAk0V4w5SLr9W8FmJMzaLeEckrizB7VkJJSSsXJlOxVauTQCN8EJUGzBXYnamEuBJSG5",
-	"qZ49CvPLOjKw99F4NC8fwe8Xkv57QP8cHj7kPx49pj8efMPfPDo4HI1HZ9NmtXADd5CI+jX3SJ++f/Yo",
-	"/H3yl+P074P0A40kfnz0OP1IowofaWz08QmP8EOO/mNatZW1Q7VisQyqILDDAErht2Ec3F6RTpjTWrDu",
-	"gVVRntUq9TVR830bBL9NFsZWDCqc2aRGzar38NNyRn9wJwMX/kTW7rVvAz6cLGfxwzPf1qYlMhssq1Gu",
-	"D/F6fLTLSLMya1HdE8c6cmXp/IvWMyOyjPVjMcVR5Zy60TrYA96LmM/+YNMdQXzdzDrYyXh4C76FehFz",
-	"y2Y1aZb6jiyXNxTMtyn9h3cm9W1SDGBxGRXpt6HHj0cPDx58jOD8dAWdMT4fFQZweBd7+aKqFd68duNo",
-	"4HrEm962xTTgrl5O66YGvJzvqHhtE7jn8v29MzxNj78+2P/mm8cP02/vUSVDOzoakWw62sXcQZOw939l",
-	"lNLeGLg2a6sQtmOqaop4S2q/BbHxIpbbSSozahRpKa4C3xivZTRpIxSBIa+XLMU+107klmoIL5+FQgj4",
-	"fA96QFXujh3wkTTNzYrmlwKSSrsHakzl9+2jxaadtiuNLrWN4xCNmisAJMb4HK8VIS02Sy0OHos5i1AB",
-	"tiOHhvo7WX6ZZOmrzi0ac94oS2LgndLoGhcOvnaYRD4qIPHHn624gAwIq20vF6y+j7NHhxVxUl87E14H",
-	"QBWIAuSqNkPCDVJlmuID4AEIC9i18n7L238SZv0FOJziYG8SPANr9nshuvVqDY7CxZVkDbYVe7Lm5R5k",
-	"xx4I7kJALFst1d4xPW55qRPfT6OkNdqOOV0c/bZouWzMYpHkOIwhbTwBbemCPVbOerBHGhrIV2y4/GNB",
-	"X+2BSbL4kw+/sa0auvhIUOzxK47DJ/NlQ1kKzgSYMzaYYd2rvJn9+bt8AZ2MGkpapuUBVHZ7EkDEk7yN",
-	"Gja8aKH7j1pAhzvH7agsBir09cvAWsPYEK5/H4hW2jNbe7B3b43N9U7PjcY5tbuUTt2Dl0fZaX9J0bpM",
-	"tz1iCh+mLyYil0+Sere5pk1/CiDUd5OV7g/SeUGqpJDiYrUw7kK5airrgIiB8FPAoEK+HCLd+cL9cOIa",
-	"szy/INli3JJNxlTETzTqqqnAqD0WjVnSH/ZCIoJripw8xoR87xj0ZQpaUKJ+FCF0jPoV0jk1X5CSCjwN",
-	"nDAnCzWtZishw1vNOB25acSZcRdZJzwbee9CvvgbtPgJsCdwVlrGrtdPh3VqYb8UTzdsUYAWlYFgrxDg",
-	"4Ux5+lFlcmxy6YT9Rfn5HGWARamo4iBfd6x70y3FAfcVYqBia0jPlA0EHjf6Dq9pr6gaLSyMVXrpvQqw",
-	"pfkr/M80yl0l7TtPduVx9RAhre2YnJK+gsmXluaaY28QG0CTqUnQuIUM74vKOtOstlIi0IlVWGN14dOb",
-	"gOCo3h7ndM9lc0lkib+T3WMsyoZyxWStGq7j6CsEOBOqSI9DZh+1izRL2iliFDXwBvLnWs5BOnYmoKUj",
-	"XWtRgg/xbBW89F/Bw2Z6mTW9/IVnvkVAxaBBLyzTbHlUvsZkRUq1/21gTdRZdb5slN25LOrDrVVR14Q9",
-	"hL30U8BlXJtAAatYBCz6IBIi8lVvfFdj5tcSBzvwIbrcPDhtrvqG4MwtDIDE9tYYMHaDFmMsfOJQARNu",
-	"pdV1BgqH5MIse/PpYJG7OkM1Bx/n4cHDrx9+8+Dxw6+xVAp9GbOXK+3UuWpyg/+emkiuCfadwzGlE9s3",
-	"nIWpSCjM+OoeQPXdOLz9/f3tAxtUzPQu7wV/pPukE16N380n0YDJXEtcBG7orxS/mFs1BF8te2CVfqOJ",
-	"9ZXi+7+dnoZa2+3IvaSs8kJpMvQY25eS/V0YwR0SV+ykh7ziTD6T4vzt9b1OXX64PNNtzSw9PnGXy44d",
-	"9C05/JgUgaa8rAVMpyeJ9pNtRjJU2ShxoepUr6BZXidU8tVM2Gq+rJ3Uyiyt94qSGGY0JeyPA4YAfOPB",
-	"3jn7CtPiSSFg1Zaz0gPIgBXnyiHsZECBxJjKAiYFOfE+mvHC1CUlzuJPRSsQEwDqQTOBX/ASLd9V1jSr",
-	"I1E5sWjYGqWNnwL1TTDUTl6iAu8wZYa9FV6ZMWf/RMuqZHVmqcfwggrrPqaoM/jIz45TZCFO3H05u/c9",
-	"ZNQXHs8Piy+GRsByqtUVDHaupOZC/BgfhUqYu6gouapgwYHbQbRxyh2srKgNGHALiPG5ghlNXY0Y7asC",
-	"xAwbIRYK+jY19v5ziVULkMBXhHJgBeQnTWmS1sS+KUB1JiFVDjYbG/bFVKdKnCl3pbgEBe79V9QKlAgK",
-	"hd8xgNQH2u7vi/AADodcXrTjfrHoQJRs5X64/5DWwIeCxTXOlGuRlwqOwejO6ndh68OTF2+NffWWzZB1",
-	"Datsaka3IF3lo8f13NpEt5T29QcfeB+QrzVzhVHeyiceT6VmZE04v7obJQMkIiS2sxPvDFcZgwJvClo5",
-	"NeKsUfIybAh5ktDRK+cRTQSONWYCLplHvHxGtk5CO8Puihw6Lh4UJvTd7CrQZkS4X1/fAiBvWIvxam+2",
-	"2H75MfCTcO2uEG0Yp1z+L6Bs4O7ij3j3TeDv4k/hwkNuSTeavyWtWOro0+1AxRI/vQax90AEhGFiICcJ",
-	"STa5L5B2QdMWJ0sywcMtF2BtwjlF4scTHA6IreBGqSh+GA9uDHvFmJiS+yvTnHi3BnydFS9oHffEMd60",
-	"EpBex5n01dxJ0+rqpufsjkIEiKS0upL1x7biD7iQrKvq+n/ftYSi2do5BJFv0ync7gVoXULnld50+zzX",
-	"Yc3PK52WeEEi/MoKZy4RIAqs2/BpzPivJB5bxnVsWISFuIGS3rHjFojznjhx0i0JOjk56ty5WToPhsZ1",
-	"qHylyZ/gjD6RtpoK2GilHe8MRWWGQ7gtLvM7c/5q6UbDr5PzitpUurz+ZdJWzsy5MEvX2ljYoH60SN7A",
-	"WI69s9V6NQj1F0kiCZBqb3Fa5ZA2WjiTtWHTcO+UW5xXuv/gYDTYywBB7AscEI0y1NJ02TRKExA44XPA",
-	"lVDPfIJdXc0UhR3cwo56s5bvtOYFyuzv2lZuS/7Wq34t3G+u5LmjX0NjolNxzIPF9T8ST5RsACPGkPJV",
-	"SntxZmRTBksN+zxoDTk3IEaY8s09TtF3zi2Q8Tp0D3tZsmfv5V25p59G6v34d9sGasW1qmzEXP2MDcGH",
-	"A+y6p8Z8jzQJB0BNl03lVqOjn992GVylN/M3f0R2PxHaaJVzbmM79+fKXZgNkNGnqq6tkMzYEQDvKmZb",
-	"GbBUCFvp81oJW53re0bTwcCAWZafuUCAk1PXaxuG5r/nsdw17fl+ekjwCnMcMeQk0t/OQch9e+0tje1e",
-	"BjK/zM4me2mqctofAXRC9UoJ2ibhdSTFz2ofLvj6r0+f0x6eQe4gSppkFoJnCi7g8K46l45cw8WyqYvO",
-	"rnMSaVk1aPOrMIO3CFx0D4a653+fxAaIzNAqdqbErNIYBYQDqzQmcc8rvXSKxSS96qm7ipN9VZXTO797",
-	"oRPsLUdOPyF+rb9mXFzTvet5knbiOOPRo/2PluGVnvelbqjacY2pFfPKRnfS3sbTgQsZuA2S46uF0i+f",
-	"iachfXIDk4zS/e0ySaDW+0SMG+pnvw/hEsl6fGWzpw0LwNIsUYTYE/7y+8pyaAziDDTzSrMSbmoV0HKv",
-	"LgwsdKWFNmIuMQwZ3/KYdQ/Wj8QLHH/7TNy+XAHtU0+/ixUfy7/8W+cKRE/XZwu3LzuF6h19YlPMvZnK",
-	"hVtylM56wSa051Fmd2Nd8KmRHvFgP4T6xAz/WlpHgVyg/HPk2RmmYEYfFHca/UKP9mOfFHIC7eJdTskJ",
-	"1DQmJxzs7/8HfmavomyUj7ZFn+G8shaSy8UxN37wOOCbewhsmKgqoXujp5n7+Sd44PtYA6Vj+lPv5XyB",
-	"OwDBrO7+v/XFNmG3m+3kMeD/4f63j8dbDOe3GQZfqumdB9P8RCs9tKKIp4ySzcGshVvTZKGMfltodbhW",
-	"rWrN5DWi8PVAS3dQlAR+BMe6TXgIsodhpXo81gN6sL3bl2Iv98QLlCViBmxlRWmuNAjINTmfKbagcsHJ",
-	"g+ce3nEKT7d8J6saGHOn0KWsrRH2AvIGrkiSvVABxS8MCLv2cBpAxX1K3g844zs8DNRBzxEgdtwON0nN",
-	"sgS+GWt5mSv9qaNRNC/YzhFB+OL9X+GfD/cxsHeTOZuyt4nW8OFW6UDeX4IyDLmjhDgqTjwxxOgej8k0",
-	"N++AzTi5YiNa1aDZsQfz7cSZxbOGapbCPu7sDzKzSV/s4sMNWeOdie39ZovqmwVtLkF6a1riQZSVlsrr",
-	"R4LjYHKzsLym0FEgF10iQVAWZGAhzkRBwzs80pIADXPBaj5XZSWdqqFGErru8emCuVOa5L0n1ooKcJVf",
-	"LNibdCasamBIPMj/EFYpUcxMM1UTXCrsJBMegHT6kYgUB8KxDLJxH9tB/xHrUuNEr0uZea53HzezX2f/",
-	"DoDJimSvx+Js6ejew29tmrzQvAOSpoqlPxgmGxR5k+x6HWuTthD1vScBXmf53kcasMiuQzhcpsjXC5jI",
-	"73R3x3QXAiI28YlbIM5ayXcbyPI4QKdGFMsz3hIPLhkC/FKhj9gd3bxnK4HUT/QIptJAj5S6wyIwve98",
-	"PIEsIyA5RqIixy4re5kL3oCuPuZt3QKylF4G/o1SJi2vJ81gKmAFoI8MUVW5hzSywQUeox3ahOnj0H1h",
-	"fsbF6afVpxE2xL8c42jNQlHAgcY/0REQiiF67683AyFd5YgMR+AD+69PaeMhj/o57ECYcdo04d8uOVpv",
-	"no97cWNO2CU468xik5GdcFP9jZtcrwtvRQ/7QSSHmgoVZQv3bz/aE8jJXwap+VSb37C+cquU5jNYt5pc",
-	"FBZK58cjuwJL4TjkEcIVapoKwRDwkSu+htFYQ5ZV/IpRU0BVnjbKkTl1Lu1lvkg9WnPViR/rLV6rtwkW",
-	"RqMswzB7U/l80jAjCZqmjAVzW3xfNIqTHr4UcLFgpfGzJGPiLupLarIx71TTVGwS7LPUkEQQ0PUx4xoT",
-	"SanvS7XC8CIIH2z9zGOj1O22dae9CwCNSUFLSr+rGqPnSjOgOuA1WR+8FI4BpL94Y9CfISlJVSg3F5dq",
-	"RQDj1CmVx5Ge/f7TlwLi88EsPY5kvD5Hy0ZGDEfIHJ4ftVXuFS/jkITxUHVIrXqxfNRqNDzqfrypF1qH",
-	"vo7o15v0xdKi8ZVpec1wo69Ug3QawZNIi80kyNNrfcNk6t6hLu1TX6yRZpiEnFvSq0KwSKSJs8Zcoiec",
-	"Yhf7C5dM1WY85bvkgp7SkOz6OGCWgFE/+z3BeYVntkSYIV4miqBI2OerwBWvgQyaomI05ioisVyqFeMK",
-	"lWoc0xmIk9KBQXgZ4m7e15oyJBrosEsdLoo4j49AkQPu4+gGSdfiU/s7wk0amZbHGZbOr/1w6kiKz4Ln",
-	"LxMSp9g0vYQzbGEtAogI8SD81cwC6ElS2W5PPEdBkagGJT/TpFjyFfNUcodU2sfYU3YNdQbOd0Ewz+SD",
-	"yl3Im6/OcVphxCcqieIn2WhCa1ayVI0F3H/24kkecyiSiXS+J/6qfHGHMxUCLYoQ8FwIWZYhJRcWBlWQ",
-	"TgJ7GoZAQQ2IRu/r/lH5HHxZNa6aob8wo4fRtdE+NncQreTbp+4+dshSp/ty27lFNhMJ6fcbJMoXcYmu",
-	"wSgSaxgf9EFIS3CnLFTjJZvIRXM3wGt8CLJ57vYSaPXTF5bF3OwzQcDww0mhRa6jQnE73pJUG1mqcgPu",
-	"cst8nvDpJM+HPNiOA6AslaaylHqZt8DjzrGKxqwSbU9V8GaOffgFO8PD7/80lbahiA+/PJNVbdNgZ1bP",
-	"msY0XPK0VTbUO58SnyrdMrHN0AUt2FdBEE8vF4q1M7OkX23wDwELa1OdRhxHUV66brBfuGYYPQLfh4C1",
-	"HIY0ke93tHU76HAd7aoNtI7/7Ay1fvvXTWtyH/muSfs+Rhrtv258zTCSaChaOVbr+63dOh8jEDY5zKrE",
-	"0+xEraSlhDtmwp2sR1kK04ilhuMS9Wejs0xy5xsu2NsTs2ifmOxChajUqEA4Jd4vZWwimqAVisRHpKGJ",
-	"rOuCDavYBKeLeP5jdpaIf1iTeal8U6+QDAMiMJiEaSecHnqZKgw2sRz8lZdJ+YLttdAO4VExvlXNf3k/",
-	"OWuq8lxN5r849yUwMD/3XYTmHofG75LtdsnWzLs25mAsHCQi9Z99p+wGz27U4zB3FVNVsmJDMKC09fdU",
-	"AkJzyjnYhysui4mFWlqtgXmvYsBcKeayVPeWCw664Fqb6kxcGHMpYMBcsh0lijACiS5BUcDMihaX8Nq5",
-	"l4+oW6zcJhjNhgTGrgDGZeU5VoemPEZ8qaXlUCGqMIoLgOagPY4io2S54kxaNVGwVwU9uiHf/lR5VeFW",
-	"OAvQ+2Rxbn+pf6uM5bYlJNiAN3hn9Np08deu9vS/nFnBsgmZsgbP2ME3ZF1i79+Nb2WybxjnvZ9znV6o",
-	"FkK9x7ZjO9dxRBEHvvE3cyIOhGnEYSLzJti6KfxNBJRFqJ25XNGJ/gYqE6OQcQB/wTpY4a6qqRIFXOt7",
-	"c/l+spDTS+UmWOKDcBdIWZqbJmM0eE2z5MyOu8Nb8x187NPmIf63pKxwuVN++DeZl8JLEdHt+5JQOkWp",
-	"oB600mVvDiziecUYsFhs8JsH33zzeP+bvlqDbVLNouX4DfGWF/p4/8wrEPlz6ffciuVCOCMOxvv7SWJa",
-	"pSlAYIyAHNzmhH8u0I5ApnC98i9RFiyBb5hGmKWzFZURB20CgXhg/cZCe2CTQEkJyBU6hXyLF9IGyEav",
-	"PFjDRVgLtLsUMFR4qffUPsGFuOszaz/RoaX70W65IPNRH363f9Mn2WOezmOG45d1oJlu7ZCzLMXUzOdS",
-	"lx6RNWauNWpRrzinypf5WoQXQVDHJyZ4Sos2pgPUXEbX0iP/Jua2S/HG38e4lNjnU9M0qib7wDPp5PpI",
-	"aumcV1UoE45EAe7jQasPTUEseO4XSxj7Ule/LBE9EutrEX7PChSGcZT+uQmGvfOKzkJajHsFnkazhaMI",
-	"QhFjXvDqBbQ/yvUtwIVhlq7AUYTV8zKDmc3qSvN4K8fJfrPEzIynL1u2/0Tp8k2ooXZHLMp38JE5FBTT",
-	"X/UzJtj0z53x3LU98gfTKlhCWels38ODKP5YaDPhZ85UY4s/BdQqT6wEGUqJVZgNw/R5IQM+dYkF0RGg",
-	"4OFHmhfxGxiDbBoaAh0CmhL+DGifp/G0BhG+Wep0hntrlQzRacO/UnynrGI5Pmz7c+Tzu+Qok+M06bqb",
-	"tNwohzkom4IUn+H3/gKg5zvpJkhyQnLO9RrkYaQ8tAtq4+B/1azKx8xCd2/8wLZYTY6ZxNHGlCZ+7300",
-	"iIG3d8r+aBloUXp1q1iGhDYxLWKJaPN4LM6U2P8iajHRbNeJ7TrHcVPyazYigKKA0E56IYnqsTTn2mgA",
-	"mh4dn2i4DF5RNjNWLosd2U/X+UI7i2o6lFa5/uVN8TA+BsoFeqDKlqWi12Dwm7HHZSEzu1SVIFjc5PK5",
-	"Jq5F607YjoqTBs8AlGAah4hTANsc/CBUBL15GExrHjQXbgtxtrQ+LsEaUTkPPWMvTANmeYjZPL+g+u5J",
-	"LT5YB+gFu4s48XJ9YbniJUPsklCtyqREx1TFWL/QA5/mtHDDQubRPSsbTnc/Ek7+9vL3pl3CNYoA4dqa",
-	"xt7/P/fReQ/R9rBIP775biygKqcSxf8p8Mn/5/AJuyX+zX/xoNh6+WVqT43+bTT+lOg6XGR2vU4YJYey",
-	"ekYShGuWGoFJyIVV2eQGPFtBAKLYD3oTdIf3iW+ib3VI3sJn8ksEHPZxWqDr8TcPHzx6+OhRUqVrP1Ol",
-	"62NICNsQgxafMStdDyNblzOTAt5+Hz8ZgwQfxCCkH3wy5Ecx0A95LI1Vofq0r5qYiYt4ikBdLDjDIqlS",
-	"QGpRGsCT5UQ4xruku2WtoKP+TAksJfz5lINqeEU8ydAKXaf4k58eQzaS69frPDFODncnJqp2MFA60Exc",
-	"ioHRu2GtuPUlF2lJomGWmi44wn7y6Qw4v0yQS6OkUzDZO7INQdNQs/lj1/jBKW0gvpTZ3VqHW8LCEpQa",
-	"9mIEQwve43OlXaIpmPmiqtXel2ELJ0LC5J5a7XSOAs/cEqCyFt0Ba4ce2mxYxR3T9OmnsHZyv0MCFn6n",
-	"781M/81SC5kMC7UMi9E0otKLVgGKhIaHVhbJxDEwjTeVrPuJ/A1yby2W2kowaMJLHksoCDvoPqDKfO36",
-	"nPCDRWWKk4Q618jUzP2dU6BAXdBcLdlE54zjCZ29ePPqezGt5dIqtJ6Rl8JXJgLjRrfaj3CGkEDRSEqg",
-	"LRE19BuBM7doePVAoVS3pEBwymIcZCK6wyptnZKlnz1lF/lhN2pqmjKVAA1HWCxUU5kyNTx2pkPLFKYi",
-	"sEW25CjZTC+w2tJFa2W0EbIsU7yxeDFjPivczktdK8tVuV2j5FxMQRaz3QFk+FWzumt2hWT3KfgVdLyZ",
-	"YfFCBwyFQAYUR4gbUBr9+5V9y1f2abPi+xrOWI01Rhs5m5G93Oj1Q7aZJ3aUpp3Y4vYagG8I+S+ljwsZ",
-	"E3mwBn9JehBCW1Hs1jE9iVHrMqNCJdUNvW38jw/3v/1Tr+OBjungUE0SNW8xGHNImDUdHmn9lH6zWG44",
-	"vevInD3G/TZr9/WTErBsjAdqWRuIeeWN+Z8Vrex/bNXqizCyX4t2sgmGw/nTpVrsxpl8yksPZ3q9/Kik",
-	"tsDYGnjx//fz8b3/lvf+tX/v28nb5O+9o3tvf90fHxx+/eEPo/HHCirfzdKw/7ul4dOKLR8xs4ZME6bB",
-	"qA05vaGVgrNpwG48q+p6k8wSkT390xTBFfZBFJQjWCS1GSpnxcLYinCRPHhTdHmBfj+HMJzIcSo3QBZa",
-	"t/0hEPgTP48vQqrh+pVry4pBwhhY/2XcPbT2QoYZ4PmcmeZcUZJo8FViZc3bF27AoPzQG5STpdUqK8t8",
-	"flRye/w0zK2Hmfot2vvCggdYZg1nBGMHriPubCwwZ0IoHTT9lUVzzmXBuXnWm2+yBhvJ1hoPkuPfQc51",
-	"WS0WwOYwMbExV0CzzNkSb7ycNsZiVHIj7YW/5GpjuQMKLu4RzhaNKZdTVZIU1tKAfSQajPtcw0YiLz5b",
-	"BQQ1aImGz/ELLl2FaaMI4VakJCQWYACyITcZluornpbPDYJxaqrGOlsCY4CrgXAh0uOawv9s8BX5Z8vK",
-	"gtupHPM5b28TwQjS7cEBEh0OO+bs9LyFC+6sjRYupJbPgoncvuDpp/UaiWGY+Hn40blXBtz9f3kSI7kA",
-	"vP1rR2NXEyLqN4qMvEvDCv/QszcJCMg6+094DHeZKUQxF9TTJr8/v/A5ef5tWJ7dtAE/9+2myx727Gmv",
-	"IYi2qqSNXHqAderAu/fjN9BEr9mgz3BJW7ML56XOPrqYz3P832S+tH5vbizjp+ykVLNKV3S7z0Iv45gU",
-	"dUWYgTaAJFA8EnyK5Mhi09L2xix/fpR1R3xtM0/7sqye1yK5rN0zObNQ0MZ2Ap5aZZ7WWGDlRC0BLlLG",
-	"QNzVwtdl63LFMXHNjK0UaZ3ZJlV6GxITxWEkvNlZw+rHJu7P1bjaOgifwsq6+0n8344nlLF6bjr1Me3s",
-	"4cG3Dx/sP9wm/ii3XGyVawmC1teF4zIeY/b1K1T63YVaoW2zNMKacDinjSqVdhAzkr92sP+7zELBDvox",
-	"WpeLTyS1evsOraoPTFHhHq8asWiMo3op10HWBMvABBhLv97ii0LYtZoIiK5A1TNmphFny6rGLKiZaeY9",
-	"0cgnlb48xe7ucjtDJz1bihP+1OCoOAhYRtiDa+gk+NYgZROevIGqOU6d4FyyVscKsXvi1GB5SAzS5EJC",
-	"0Cf5oYywSlGpMSVLUSvnVGPHKGYyBiAwCoNVfRoWRH2H4rLSJduv+gnqzolpo5oLA/islNydyWlTeHsL",
-	"xw+hUlRJtRSJGyBOXIq1FsLeP25cO2zTHQXVQdOfIq4dp7SB6n6TQCshuNzShl6DKW4JLn9KDCeU6GfW",
-	"N/Zw9tKKmWzgn4Wxtjqrg44CnokpBipCJfymcs4XBYUPin1qAGRUAH0XFDIqHYEtC+VLnBFzpKoSHlkQ",
-	"zxdoVZrGVfXEun82dH7L1/U1Yt0/28Q1hsxjj08saLcLOWfCJ4m4t9sg/0aes8ZccQU9Kkrbvmw9nuZi",
-	"2Zyrgl0+8BiNO6i4wKehRw42xxq2YrOVM1o1vRDgbZrQ8LUsmkT0wxVz5I4f25oJs/tfZcvclUP3WDKH",
-	"lNoBLfCzIoL9j33NfynWxt2JImtrTJmYj6Tk+goNMqMEG1irqyCnUskCIKiAqIUPg2/UX7kx+Aohy8fe",
-	"2Q1t/fjmO3a2U1NwqG8ncPNj0u/nalv8lCLGlypKf2I74vXEcLe53GWKJAUPf2Vjon+jFqbpOhVeOuur",
-	"nI/x5HJ4EKN2kUEMvqfqJlTofBy+1eq98w3XlSVkPSpumSvIfw63jVO7nVanemsrbjuuCdjG4aNrwEz1",
-	"hVHShNdlkt8YhA7tGBKrSyPeTirXR6xbwZ/aBjTn8c0wQ01miTVFnkmR9/hmAiuWU3aP3gjAmBkk1aqh",
-	"pnzFNe6jslhHSJUpLD+eiGjbQytxiCcNkLigTYpjxt8UUtsr1dgAcHd1YepgGOyzsrntGDavAKmS1gpn",
-	"5Wsm9x0L/LGFr7KZhTuFxa9ytUhP1XuedzAueSzOsajOtYGjI6bS9g7ml9GmA7k73E0EsRmIi3O3ImZP",
-	"zbBXjNdEZmj3+YL35sycrhW41TrsW1BcWh4QjG4caEmnZ29kS4eHsbaEbyzylRAvC+ZVbZKwDhRF8Xk4",
-	"rVaJCzPnivchtYPWrQQ+AVecKhEEaqnlO1nVYJDts6DzAgzHV9wKVeXUfFHsiVe+YjEP3VHZ9KlpSipJ",
-	"bHwtTQ/CNWZTQYNmBaN7jysGo8JZ/EzhGmlRN/oNaNl7PAdfwgEMdBOOIH+z2yHc6H0gwvE0c5fIOmi/",
-	"IppGXKVaLmzyzSwWisExJZQqGyUO9vfjjg4LSMGHk4PNOT8YTY6B7/WKg8dVBKKsEGHfNHi/nymlhSzN",
-	"wqnyP4QJqPfd2haP9h/0uk2w77syKGPjn8R1QtPaePR+4+4Tv7E9h7Nfd6PnBtiZU8rtJNb7pIcN8VuV",
-	"25x+HyizcyttEadoSBMYfAZC0OudoZZ+esUmDMc6s7DMdip9Pu7k7MVSB/nbCZ6cJMHlGQRBZosDCts/",
-	"3Mgaf4vK3S2Zp2mBvAkgE+s/5EgMzLB7tP+AiT7KO1/ZRExrl07NG7hvgeLvXqYZxFS/FGP1FiY5XILJ",
-	"wgSs5cFFQ3a0OK+Eej9VqgyWbAIpAsEA/4qFIeaVc+vW60SCuCU7dQ8ZbrB98danReoWtdTuVq3X997+",
-	"ejB+/DBjroa9OTf3+Esa/w94HO7Mjr2jZLP/u2TzqazZ4SJIzNoUjeZv/hsLSffV+4Vp3FYTAuguaBkE",
-	"Y1Qbz3YNmngsTF0q6wgMbcx1tdBU6FPG4erX6goeChoQjUScqXOpQ71L/pISSwneraUikC5xvgSDuail",
-	"dYIq0FTvfLnzCKaWRBEAd6mskGeowIL8JF0bSmcqbVKPN9yKxOFEo+amZfWIlfl4xFRzRHqkunmYEW8p",
-	"/F4b62IbDivqyLkEHkdI5PD8hZKlakTxX/doh+99Z6wrAqw/ztnMZjbxGs4rawOs3tr7f5YLG9/HPRKH",
-	"+9wGJghTtYVkMlB4oUYvZKjIYBXwWNb+0ZWRiW97jq/fkjg87HFSend4AWH9dngeQ012eJ7WNSPQF8A9",
-	"64JpFY5GQSv1vS8ut1ANkvOeKKb2XZFStamXc21FQa0XYyrNhP+ydb4gk/qkKuEDn01GWVd6akA5KHxl",
-	"jcqKwqn3jqJpsDjs44cFV709q7RsVv5474losZbCLholS3uhlGMgPERORPODaebLWvoKWTXXmZALY11j",
-	"Fhe9BjJ4Ubq87jHCRRuNR0ov58D2/OepfQesb/12hQfvvZMNNJ4wyhfYyf89efXDd6Nx67unJ38fvd3V",
-	"xGamTrl7tOXtG5FnczSiZcw4rLPX4ayqf6/iSlqRuaJy8y10UUoW3CgED8JQl/WVXNmbliXK3aw7V55A",
-	"tC02A5IWTxfeoWAUUJg0gX/CQTJchgK+jXx5c0kKiR21y1LAG/OFW22rT/HUaFfpJReoLcj5U4SbFcPt",
-	"yMwYmSAH5hXgxC7oxuVqtYbbDbs4pqJ0BbPNyvMqeJWZKNWG8KhDUIROOVFAOaiCbvga6nBLJwpCH/Kv",
-	"7Ynvg8SCLgisarcSlXaqeScJdAB6ZzgihM0Nhn3YlsQcykixB49DbXDYFdr6YCKlQUUE2RfLBlfGaGVj",
-	"iS4SjB757Q1SigaeiXp5geZcLAG+0QXSX6vjf/kl+xOauZ0RU6ZequN6cvrm+fH3k5fPjl69eHHy/LSI",
-	"viCg5UhjXk9EMStWYWERdtGYqQKygSgPTixdNGqqSqWnimocxCsadlcrVdrEbV5IOy1ysiEayL1BHcM9",
-	"SAvw2aAVgsv4Ui74SofqqcMzdV6RC7DpvXD9bPs8Ugf7hw+zjuSOQANzaRW4ZD3ArxvrA3is4dXCGw6U",
-	"dX1jw2XqkQWknSaSAH2CdncSBF7hGF/A0IIg8IO6Ct+9vROX+W+xQszanP5irhBhmzC3menFHOrUX6qN",
-	"VhhRwrwQD1T+sPRMCzrIz2c/mcuAOXwWpcVaTP0LrIbzcUXEvwEp3I18eM0aO7k6lR35ENMXNmDso4mB",
-	"LS+peEfhGmxxkJoV95YPyF92BHyGtlx//ZBks6REXP9uxpbanKtbM+rflRETR/lprJjYdbml6p8VV6pR",
-	"bCz6jQYwvulYwtiQv+XkDYangl+sqjHxB9shuh+9zZ0oi/J4fzZ49a7y5j2GxMPC2eqXpayDMmDX63RP",
-	"zVK7seCLYyz4NsHnJBRVpyg0TCv2zcRQRnR1cEAHd8tXk/V2UdAkbdsl8ZX10hOd26tEkLKoP/3LmLmo",
-	"9NjX9k6jSFBFk6TgqYa7/Y/oO+6rRyGRXGXZ4iYY5CRLn3SoOqPB/IQr2ZR0vbN+FLSaDf7CE9qv33WW",
-	"bnBCadBdBr4nUWkhBdipYnH3ELY2N840exyydqyFbBq5Eqom5OTK+kxPURAR/nzwthgTOXs4yQNoqNK+",
-	"1BmStLhUKyIhu1DTStbgemvk1CGIYmy10qI0Swhm+mVpUBz9yeu/s0rVZTFOi9KLyllVz7gYCYuy7AIE",
-	"ewbSoQ99FZIfoNFa0syk42/BztksFRoEDlijwEsZv9mHVttWy0DEaJosnqEQVzJcS8EAxopWHEWHk4Vs",
-	"Lhf1Erwdrqmm0ACG40OgGwU3x0e4Io8fqsMnzRWV+R4zhFBaARwWFze2lKvErcE4o72FL1Vd3lBHw9uJ",
-	"2VdUJgLvQyryn2DKkkOs47Pzqq6r5GznFcpKu57okcP9VB4/3MePXiQ/GKJWHNfWBP4sgydCEPtHLoSs",
-	"2MyC66myYg7gyz44/RRlqDQLS1nHnJrhAoxVum9+1Ex3K2gK32yZzt3rDcxWezFh4Nff9QYQXo7Pzxt1",
-	"Tq5WvZyrBmODVc3lKeH0fgrlgWSb5VnYun6Z5gTNwT5dI30FyJ+9nWBB0iUI++gcZZyjNHyXvhIvn+GD",
-	"XHxeHLdaFPOl9cWqKKwz3GnB8wgeqkxeEo3ypDWjIRkZlDjv0z0qG8fZG1ztnV6jzQXGtzJK7L+9oK1i",
-	"XXCLYXXoTSziDgZBBmzaIYKsCZAzMCT13tEtnHjcin/nixh+RV+uXCyUbACOnpCvKl+8rOY0mp3STPpn",
-	"s0UQ0mhIuYP6y3fKY1tUvC0xJX34t6kA0tluz7SnqPFOyS1OaamdHRSZws+mYE8gkcoUbGxJdfhzPpRT",
-	"7uoOqYa62JRUwXP4nOCYXFiXsJv8zdvrZkXsktEQkmaXFiT+M4kuEK91pkDwLqzfV+iAmVXv15Icxvv7",
-	"+3GRh+Q58MNoim7FycoQF1uaK92Xn0BrdUf5CdT4p8hP4GltpOLfdn6C8xs76FQkoXf0or3/K/2xMUPh",
-	"WWWnHu2pRd4epTJQKXK3q6r2lquSEwWqmHduxzHtlx+RqyS6dyxK9a6aIv5NA81Mp8paTjdHL6LsS0ny",
-	"JyJJNvJ2I3S0JYPvS5cIB2U3MxA12hs8fphnQH752NhGjbDdC3fdZ94nyYgU8IDrCkFTHNSQpDZRsB9a",
-	"eSlAUzrCd+1NgeB+f0+B6EuB8Buj44rueOK2ZMeHLgLSeCIywMcegeHPyt0Nwe5/Chb9hWQ77MZytyQ3",
-	"HLOOvzU74TtzhZm6QhJtiDJhytowL8lmIvSRSH8mQuSRMRNBTufKa2PtRASXChfbUxHkvX+9/ZmSEe69",
-	"/fVw/OBgay4CzeBucxF2lWL2f5diPl0uArNL03AiTsIzryMLmcV9vosH4RekYg9+cVGdXwSjLRwioxXb",
-	"6vfEU/80WkvokcqKf6nG4F3PR55FGqkvsYjUShSIzQMB0xiADbHQZWMWC6h9WFkxXTaN0mnw3sE+KRZe",
-	"0MKYbYIWBtASiof0HXDYpTxj7SLGddYZ3LhTs+BpbGMjpxd+5jAk6E2crVBt8cpRxEIMYf/AASufe074",
-	"lHm7z9lqMNAJjfcFZHCpQRYgZxajwYaiu7wy/Ur3MIRgMm1THQa0/TbNOhHr2yzC4TtbCcmU1kJsr1Ry",
-	"5Hex8ZjFffal9PEAOqCO3TLKumoug/NSes8b36HRP+4hP5BdcL6i1GJ/7+D/8Q/7GnpgED1TIWkmdw5P",
-	"vb+ncwwHHJcYrZhk8fqQxeQrjOdbD1z8og7Rk6Vd8VL1Xaz4K4Bw2ypkiP3GD5Cfa3Aa3tw0uvnItK7N",
-	"i6ouRa3eqZpj4vDlNSsjXoSuUZghZ1HvN7NoNPD71vIHkcpPChPfjPWKEg68n/V4Pd+AvEVaFGirL6g+",
-	"ZjWjpAPKCYDRhRi2vhSCtXP6pDFXVvUd1XVa5Ewpzw4WEq92XKo98WpeYcFiDzQGXJB+6rkll7obp3wb",
-	"HpLPyvOBS/sdktI2vwcR3BcBCERk4zcZRKhGqVs5pQ3GxgwVbxGP6yuL6NYA1FerBgQODKayYGvy4gaE",
-	"aFDCDpinxFxJHavGsrlbG7FozFmt5hTSga2x28/G6JN5pZdOkUmwsuHnCziRzlLuLLp1PTg8BlF4aQCB",
-	"v4J0iV2MCRbAXsAgjFaIOx8i4bRJsxKxWxZQq8ZHmFQagodAgLR73FFP5supX9+7JHnfR899Rrv0KX00",
-	"NIKUXv2QkWIvFGR1eePAMIK9v5DWDaJa6jyBgcMy4GNf05np9bkvt0KlzKzPe9rf9w2kSTYWL4RSrmy0",
-	"zJHIacVFBS2svCWaYh0xsuufFOZQzUThH1IaSwnjnWFmszwRvZYtQtp4adDMYxBlOnucuD9YnVSNLcFS",
-	"MOt8KNHhwcOvH37z4PHDrz9hTFFrhYYcg9+W1wcPGRyIbSdt08lCU/KgE3W4L2rZnANdnzdmuSDp6sLU",
-	"pWpi4So2MIh/px/+nSL1iF2GQt3wYssrP2Zln2U606z5gbwZxaOvNuMkPVPGEgy+j7GvZE49YvwvQ83R",
-	"EH+Cq8QuELjCkvw3Zt9KidHYJUVf1ysh55gpdKHEv9PM/z3Jh4w/dpYCVmGupF02IeYVsxs4GJnPns8O",
-	"1ec+LRbZEfIXvNK8+SZr7v8Rd29Xa//dq1s0rp4jiSTnGSshUf+21Sx/bNCFCRMvK3vJtAe7P1dz06yS",
-	"49spNLeDZJfUnR10qJPnb71s9t+TsdwhrcVuNsWwJBP9nOJY3rXWaDc8+OTd69fQbhPBterIxA3YxakU",
-	"O/3oNWWS+f5vqizzLt2nO62UHXuKVQ45t6OJ1bK9KC6rGnQqfDXUJsjddp8vod0FN9vOyb4sR/m1ya+3",
-	"anZscVPlbCxygatLYeKoDbYwDNxFg+AiQC3Hr19uqMR125Wz4wzy1bM/FcV/rpVu4np8Cs/8Nc7m7x76",
-	"tdo31+QD2LCaLpvKrZD+k30cHf38FgzR+OiPVjX+C6xbgx/ejkdUVrXP5o4BddonjOCzJYm9pZku52zX",
-	"Xzb16Gh0Xy6q+zCdq0qf3393gMoUT6Xb9mtSWBHvONTVwUsRlqRSaQBkhDTtKsh78fB6N9Z4KzKqh1AL",
-	"1cOlpn1YYQeLxpw3ck7fo+Un6cVnFOXz9DTGT2Ij0tor0/g5UYff/+30NPRam3NBFYG46WdJQGcux5Qi",
-	"PDHrU/zx+Ol3f8KOSPNOmqHnMg089R5x7AFfjiW+OVMGoiOdtxokjT6ROtvk5myltIhzDOsHa6FLRxw8",
-	"+etzTux1WPZXauFzrsDw7qD+P/NzTwbB8LXW2snfvuPlw1yxFlXRoCLqJJWxdiYiK66o7mrS1Ztlvp/v",
-	"2faZt5EmDfyF7J59xAT3dLJuobxNWDbShtff/kmdiQtjoFL0WVOV4eRQ8WiaUanqClaBJs76dsS15OoD",
-	"K+vUvLVX3qCUm/iTxlyqhveLeg7JnKn6zDWG8tPi8jHrtLa0zsxV40OE/DnCBcKzz8X6OLcU9TXKKoW5",
-	"pCTCAU8ZCgn1p+EI18vzStP4eE4IDuFBjaUDKcZV83T0r96ppqnK7Ay+M9NL5geY6mV9sXPakcB3QGgT",
-	"HPLqqLuKbWlJ3STuEBvNdgaDd+ZSacrGw0uAzz66ks7QjdZu67zSmbaO46tjkAQh2zylTLiROiwI86p7",
-	"CBtzLYH/eVr0FTeuLkxY3asLmTKgY3gH75P39+C6MPpeS57ZVaR4NPDp75W7MHTdHw647k+N+V5qONGj",
-	"R0NG9FI71WhZ0wsPBgkgP5grFCfe35vL9/fOUI482H/4zaOvH/svzUJp/8vjB988/PD/HwA=",
+	"cEdR4gMM3i6MtgptXC9Mc1aVpULLEqinSuOxALmhmqJV6f5PlgxPw7jiC1nVy0ZRX+tXNFhL8IJugKEF",
+	"AVjWtbnCLQnWrL3Rh/HoO+NemKUuP9bwGmXNspkmI1PvK+twLG+IsX68oaAFR1xJKxr1k5qiHAOyizbu",
+	"Am5n0JGmF1KfqxIHeGrMt1Kv7mCA4xHc+fcXtaw673cJfn0qxog5SA0zWdWqFGiDtGLWmDlxAJYU9kTx",
+	"Rrlmde8YmFchrFzBlaW0cEa4ZiXkuayIKL7XcukuTFP9S5Wf1mSfNqpU2lWytkI2Sswra2GnTCOuGqPP",
+	"6W73KiPsJZD8hZKlakTx3/eOmUXeSxoqSJaFB0HJCde5Z0K4JD9A6x+bMisrKv1O1lW5R9cCvQ6tw0Ss",
+	"Pdb2ikShRQPn2lXEdWT4XmngVD+O8PyPoDON6goIoGr0tsvcx6P39+CVe+8kyoUW3qVejrkF+vSM2qEP",
+	"L7m1D+PR2SqvOfCp52uhVNPKVkYfCSkW9fK80mP8/vjpNyC+KfrULGuFqqAUzlwqjUoG/DCTdX0mp5fC",
+	"Kucqfb63fkkBm67ryqqp0aVNaItuBHjg6mKVv1Hi7fMjzGfsl7PTZlw8cwbcA9qkbXnWrN4skRzCrfcL",
+	"K+wWr43KqTks7S/eJ3A0ssszWLMzNRqPpqpxeDbo9kuMfqPFcr44GAXjWbwiSQsa1XKqrip9/v8d7O/B",
+	"/x+OxiNYR/ip0kocHolfgAbGcCN8GOH1WU3RvPPu/h9G4+hS8X19eEst2NHR4XhklYWNg2nA1cijXjj+",
+	"jtuzKH0t9fRCTS9ViSoazPfteHQlG13pc/z0Ydyh2ynYjZaLbcfnRNbqKT3q7dfjuL5r8kiQAfgRFpnM",
+	"sgZuaUlwsnZvtH6fh63K0fSsaqwTBUoPBbRklR0LaxqUwVZRC9wbJe1sNMnjQL4x1o4+hMHIppEr+Kxl",
+	"05grVa6PJk5xtmzchWpEa2PWJmxNENGqhs1ie+L4zMJ4K/y+UchgtdEqszDAJ87NPfj2nr2sFvcM9iTr",
+	"ewsDzzRElqAtL9Vy85CXulR19U41qoxSbUuRZk0BFbrWxMZsJWQlbm6sS+d6pkTZmMVClXc0uUbBOVXl",
+	"pFYzt2mO/sGu2I7DtE6uxJnyAhpth1+BuQGPEx7AsZiapQbiWi7g0j7YH+/v79/V1OjIb5jSsg7TgF5d",
+	"U6nyP8V+sOTiof8C+XnP2YrMpL8b/0zSE3OVnjbbHGlDw30n5EwJu7QLpcu+PjyP628cjNUW5Y9GTZUG",
+	"ewuIti0LdKRRpStV4rqx2bd9pyU9r7HUtSHA19R+WaEkK0gfKVE0qppwpFLxiYXFloPR86u1i7XLliJH",
+	"/2XwW51bNhBCZOPdnQyr7ofmSTQZwPr6bLuj35CkhTJTWVZ0Fl4ndxJ7NtqL/JfqnUKbkJmJAmRZsM29",
+	"Uw3MwZvp4F9Z1xOeT4HEUJw3ZrmwxZ5AHd5/FFOpxYV8p4QUBd+BRUtp/gVF5tHRKLm89/6pR2s3aNLl",
+	"do/cfG40rQZdoLtevvAWTSF/QZLuhKyMHmNVY/B9+Bd46ym2skZDw1lZ4npgrf4A9PhtFgMc4d6oo/9v",
+	"MQCMeaOy3nvimGEJ1s4I0M22JQGnStwzJrqcMdQ6AzcqP8HdoghNLBp9g3BKvrACnIBe9t7bbkPrOVK4",
+	"W+vKyFzBim5kl/zIRbVg3oWHgawDC9LBckvt7U9rCxkur00r+U1l3Rt8sMuOvN2T+YufwNvNM7frU1da",
+	"ntU56eeHC4ViGvNc4M/Ah2E7BKqVijwrdIfw4fkTelH20FUnp3Xx573Rus81OVk7iJy0dTmZs5eayY8d",
+	"XCzqvSN3nRdHDLnwamld8OOtK5vDTrAzTtabCMizF6AddHTkCKazy/4aocbHYbP6txkF83VlO0SOeWU7",
+	"1eX4RodrqqrrgRo3dHSSNAKfX4eG4NMP2NiHRFfsLs4LuLlYKPSqyFyuxKVSC3TVkdaTujH8/S9KBeKP",
+	"hT2UWqj3DnTCWoDOrXQJPMTouO1ocYJdkPDfGeqZ1GGeQFtBLGtnN9Fsf8m87L19a+/1KRovwF7fkvbI",
+	"uhAZPbhO+5QQWCiey93J2f3XBUtySlfKisrtiefzhVvBELShB6LfsCQv6x6EVWqD3xdeQZqjhiEKuXSm",
+	"GCcN5q4hNgnkxpQuo0gjNnrvszyPHr4+oPldqDq3seg5s0HfIHU8lbBdd8RRBU53s+qT/AdKs0Mn071l",
+	"yPWcBnJE2h/HaFHaDqaUeOD72dQbJqk2m4Jj2efV1ypG3HjLG0XI9Ghum4UcaMxoajhG6UzNfK60s3tZ",
+	"l1K6MjhU7mTzNE/QrJi9XxsvcIH7FTWcI2aFS+vQQzJXTpbSyXFQV7+wiQmSyepsWdXuXqW5NeAX+GyY",
+	"lwxik+f/3MVoDN5dmAm2MWlt2ib2DzOzLxozfxoaCl+9oBbx8xNo9qUevW2tyT+iTJjoD2CYHUmtkcpw",
+	"I0ZHo+cgA1IEkDhXziK7A2GQTUI8g6gHRUMg+gaPRof7h4/v7T+4t394uv/10YP9o/39/xklcunhuobS",
+	"QziWA0oKaLkYI0dmQwKZ56UT6h2prjph0kuLaz/Ec5k3T/9wAQ6Uki5AUlmy3CwsW4Yf8Cr1i3mVDZJ4",
+	"o9yy0RxGrElfN2yKSwVxuydeIg/T6IjShuJCslfqMGvNLmcZFdRKJxKqJX33XEE0OhDbBBqdeL33RvJd",
+	"RZfEsE1MlJ4tIp5/knsYkznfb2SU8Gn7NrMaPlYZAfA6AnfS4lbrCDW7eXS2620w2mKwlksdBORzKKtz",
+	"tHmMHk0PZvvqsfz67EH55ZcPD0f0VMaNcDBqOQGY6yaMLjnw0V/wo791DsbBfoGOKDRgjMHaZZdnY/Hj",
+	"P9H98P8s7//hn6O3H8Dh5t88HOcsH+iUyIxil07+qTu2lHQS2/wUyer2nfkQkOeTB1DLUyXpts5zvO7B",
+	"TA61cvI8zyufn8pzsolXzoqfl8YpO6ZAMF0iE305u/ctSoA3OZbBxjiIsMH0mBJkRpsMbGrHk5Jry4ar",
+	"f1gbLCoMsNAw17Mr7WQI6UvNI5s40nqjtXTKOs/+2QIT9DIkXWLw6h3+xdb+PXECm1k53M8zaSOrpa2X",
+	"65dVwtVTq2x7TG+i4V42SqB/WZwtnVg05kye1StRGrS9lIZC2uhqopAAMVcc0HNdUy9twzjlzbAfWXMu",
+	"EeA4PW9b2OAxGk/KdSZNa1Vu1pOtJwGKp6obJcuVcGubeK3zyoREHfgIsn6J4xrHNJ+8lJrUMFutmauy",
+	"0/VtHXDQnSp9Hr0Tm9p7TQ9/h88OFmL+M54emh3bLqpmk6tphxO6/Txdk/QjxXti3Ej07bXcQvdsJO/I",
+	"/AnTwEt4J8n/Rpfp2pXZHkt3F17OxKJRVmk3TigzibYVS10ra0mSZnfv+rZtslu3BPgtWV87SK7Zu+TY",
+	"x7QaTQd+vOVSEaSHzysM+nkovq2ebFeT8/oxjB341j1pR0cpieAv0NTUheEnP78xFFSz1RfWS2CHyTE7",
+	"+HchgI2MJXG+kNYnnNkTP8DtvT+OHhhgYfEEeqLwAXlb3TE5HpNnF656p55InbFh5wVZotkzqTFIcopp",
+	"u51YCoqVW2rMJLu5Is59+H6z0lbrrQwTLivLhrTNjheYl6ytYY9LSXnIbIHzfvIefVtJ29M7fbH55nsi",
+	"9Sk89mHMMdjrHCRZYhopiYfkD7PDFxoTFLfHueGv/ukwv/Zas/qcLG8PlZnmlBehPam/coQLxSgjTVUY",
+	"hTmrVHkkpBWwI+W80sGH7i4aszy/EIWpymkxhrAqqUUhF9XkUq0o7Z7e47hmfS7syjo153x47fNHXWNq",
+	"Yc30Ujnxp2LqwH8mjltRs5hHKrXRq7lZ2iI16UFjo/EIRjEaj7j70Xg0dTV89u8MjaiENfqemsS/X1G7",
+	"+PfxovqbWvlPT13t/zyOvcA6wzp9b3Phn42pt5LgG8NqlczpCC8apTgN6aXz5ic1m6lpcOxBJ1ut/knU",
+	"v9brD3eIMIVzMGjmxNFlqczP/ub2mLCOOYXV1MpO7HKxwKi+fn4Ch3NFzFzpmWmmiiLwwYgHzho3puys",
+	"AsmbIj7OlJDWVudalTku0+Ou7A4puzpEQmsrs41zJv7qjHpDrGcbr7pUq+vyqqps08yiMXNY3qXNPd3v",
+	"/d+B/HE1M1Oqa9o+L6kBjIYo4KsipIxVpbKOH5gP1qLCwbteMEtf7NlpyJ2esV/MmcSjA7tSWRIx21d4",
+	"Fc43xlfiE3fv/EJ3F5/19h3jaZD3sZ+8sypPoGAUVteE0Ls5ACjQ6SUoSLudAHgHOvQ22p4TsSYqk5pw",
+	"Xr1Tegwf5kvrhPp5KWscwMtnMYHaXex97MPzRi3Afkw5yfjMGG1YdHpKw0zxzIARq1F+HjBeo73Lu5rN",
+	"0LnrIxNhUTkyZuejNpfvX9LzlEzJHw7W+X3f6QpTcjseMy0UeuzryjrRKIjmZd1l7ZztlvaZzurBYcby",
+	"sK4VdnU/PEUnatpQpmb7pNjwfaDchbT2yjTl1nuc3+0/uje/tLGZ39KNvSwr95xgZG68OL6t1fCIrqcU",
+	"zRVit+8wnGu4dyvOY0PQ1fo1mOJ1dXG5onDRwu/KscgbQW4JCjtKtYsxs+22SxuUINj1sj26rLjMY5oM",
+	"UTGjGgavUQpg5i557dMD/QRIN0OGnQDvcLiPFA0cG6vAV/B+5YkCHVlzOb2otBL2AgE8YryUp6m2DnYT",
+	"g3cP+liSOgeBr6DKjjlzBBmSFXNpL1XZGpkUpaqVY/tRGMHoaAQpfXtv5NW3FGmwy/gWVX50QB1h13Gl",
+	"yyNRvDvE+PEH8F/veCWQB+BON/Lg/brBFpiG3mMZg92Jiere4Ld5v0Lk3ZW0IfLudrYMM2s2Z/AsyDLF",
+	"FBZCzCqL8F8rYZfzuYScWdshMFvp87qFGHftaEHVNDme9MMFeamIK3quY8jEQuklN6GimWmuZFMCjFMv",
+	"HNZ/33vhn4K/Cp90671eNPkkYUsbtNxWsxsOLicif6+rn5cqYcu4Q3lB+AbAf2uNdfAts1b0X7YYNEen",
+	"LLfjyUOkAhHb3Rt1L8rhK8UOpc1GUaLlygprxEw2Po0ARSGj0Ujt4XQ64s8uaXPU6pCRTCVH7wmJ8cfL",
+	"xU27ZnTFwdCIu+lEVmXwgV4bi5Tg1TLTlIGr+BTywDSuLqpatfeCd67Fej3eybV5SR+y4g/+gpJoBze6",
+	"LZlQjDH4BCfR7Hnz0K8e3wOfNiGbBk4gGoApcMJML32AtifIgegla3YIfpIDcj0saiJrJdG4TEC98uqb",
+	"HvjOgthwwUGoCY4Bi0dAZBR3UGm7nM2qKUWdF+xb4TeZxZ+pc6nHGLbhPeFwVBcL4vuQj9oKMOGbtkJm",
+	"BuRXdvL9vKHbXMJC4gVCcAEV/sGDGGrfhpV4BS3hXy98c/jpmW8TP33vG/4wHj2R08tZVdcdmw6P5gih",
+	"WNz0Av5+dIipWB5nCD4eoNuCfqa41IPDe/tfnx58eXTo41IBBWZ0dPDlg/0xo/Mkjx6c7sNz/CgDWY2a",
+	"pdY0UULlSSCT2HcTWjh8fLr/lW9hzfa05e4+48nz7Z29X/xKrMHdhIyFNIobZzBH5a1Bz0oqHQzhJZA7",
+	"J62bzBiuIq9t4RYErA2cZcDLIwetx+Pw3kKfxgx+HhpNkZ1u2O3e+caEHyboF29efSumtewKqv0z7IOq",
+	"SoBEbMjODghVFE5zppQGVWiqrB28pAvpUW7WCUEKJrdIDpUVV7LqhbkIJJ8bPzC2uBfWxbH6qaF/h1Q2",
+	"QjA156gNnil3BZMr8JRw9irSezFcAaDTtmZLo858Njfl7YxRfAbm9Y6vf1vpSztwSQOa17BxBYw6z/Ti",
+	"GS+NVpEBDuN2nm29Ca34b55Ra/4j88G3HyIv2Y7WxqfGiUbJ0uY9bt6HfI0LMEDy0YDGAbSMGh1HzDV/",
+	"GpPrATc4dxX6Gb9GCO8OP9/CeHfjqpuOb22uyEMDj+yJU4P3HWi+iYo0lXqq4G9/4sZiIS2FYzD1jz3p",
+	"0zGg9oosbW4OQNmRTntiA05RNCw9mRBM+lio93DZV+9UFuAQopC+sKLgAIuJhKR1mI5PY/FkliIfiTaj",
+	"lY2K4kOMYLQIVGlm7WsMHiYvSKWn9bLs8Mf+iQ+UHeExM6/cv1Rj8pZFWu0tAVJB5kCq1b3xo5dq4Sa1",
+	"0ed56EmI0MA1AjZrBT1I2GaW1vlSqQVRFXqFVvglfKRYixtpNTcIu+ys2fagQx+7krDPNIUt8eFXi4k3",
+	"PL7dsMktkn8ibyPDwsc5fb4JzchsSQ7QlIdb19ir3TmzObuJTVWeZ5IEf/2Ugz6/JEN9bd18mtmJf7qV",
+	"KJDLEUSehe+IygLTrMC5gxFGxRFom8wxJ/QQAItDcF5xRMBknDVIXoQlux0of1Dpd1VjtBfAZ7U8BxA+",
+	"wjuj95F94+dOC8RusXX0zpO9JNXT5KKK+YXUxlBxBScCuYTHr1+Oxslnzi2MX7zmdnsAEkIsf9icflo7",
+	"SfavzzCWBmU+fvDVw/EQUxnty9oeXKqVTe425RGaC3p+D0CR92A3mUUV7YuPjHDk76RfOGkPKP0/8P8K",
+	"ytCAQ4rbxSZtwKUjXu+SNsYxflUFlwvjo3SQXvjX0dHoYnm2xz/sTc38CLCzR8EcC094aOM/jFAucgYi",
+	"bNlI8+5RB0Rn72DPo71BJKzUJbxInuR0Ix4dHPZvY9LeOvv42dhcVl5vSnlA/w/p2nwUA4IC+td9xJma",
+	"GwePmEvCxd8S0sh50z+bTXR5yvA/7YnkkW2PNd3oyJdpoL6oAlNKE0If2Hch2vgAN+dna672vpPXEXOw",
+	"mfa0o6mqx1CRMZa7vkwTjGdI8u5bmyWk1mappzul1YNuftnn5Ws17nGP2w7LAR56NHbRpPop5Ht0FOci",
+	"JH7VHbyxmBQbvGb26ZOlXZ36g90J9l9lCeWNdKivCMLQbCsEZnlWJ9pABOr0Vpjbam+XOhzOLNq1ONYP",
+	"8oXsM421Xv7CCnzUt+xnNSbvxj4i+g2cQWCnwzhgWMAxb8zG3bw5YfmWbkBbTwHGra5yvHm3wYSGIFYq",
+	"GzCkZLnaFiYEXaEgBpw+ulZBll0MigWiXsZDZvyiCm669sRn1fsezYVuc+9J4NwZLgTxvh/oheligwto",
+	"BtjgmLz0XJ8DHff6UHuuBYkx46rk2iSMX0N+8RlNVMgzL6NRFQb2Wex2VVgn3XI4NZzQ4zlr2DJNwpuH",
+	"SAJY/Y37hgSW2TScpO03/Afa0sYxfQ2OcFwjmszKnHtYto5DyqrpsqkcJFEUHpbdwgdefwpBCcFUNm+j",
+	"z0ao+qQOGyaYlONIEizEN9KpRjSqVtIqizBFsiwj9F7WdHuNbR6PXOXqPkrH8NkzJdCstJnYc+5DWmDf",
+	"xTgSUdj7jXRzEqa0Jm0G0mBzZTXD+jD+4FxIuydeAZu6qqiSYkzFwmdJgZwiuBFmdKtpVSpmB16TJJJL",
+	"zbrcBEyFGNxAzTJM6bVvMtKnbzt8833oJK6E7+3DmG/iXODf5STvM36jpko78nk4I+QU2q8VSOmhilhA",
+	"9ZHn4SI2NcbxL3XyRvCPpEluXLYSKSRFAl+PT8LwFjFX0i4b9MANvNeHxOn54kqZeAFGeSMnVV2R5hE9",
+	"9wdfHwIi+N6XoOE9eJiNL8zdBsdra0U+m7iolRZ+LYZN9EYQcIzpvMEtSCGHlYdu8+aU2bKuaex4qLid",
+	"cZIfz3CT4xTX2BhRy+ZcYauVYxJiNYeQcDipH5tw8lJpkunIUqaAqaAtGr9grFvy4A/0b1V6w2RDQbzd",
+	"JeFKz+rq/MJtaB1JDMIMgH+slEvPVQ8sJ5jKt3Hov6mFA9N7bc6Dm7kf6i0mt6TOTP989GUeo+GdH61A",
+	"4DaNU7rHmz6X7ye4Pf31Y/BnUaNRqu+Yh0j+9ZXoBSs0y01rHuLNdldtwAY0NRnT8mv+BfmHz5jemYV8",
+	"+/fTU/Fobz+3nD1LGW3aba7RA9SAD0169MeT6l+BFXVaAx6Eb3W2ibewspSIMfDA0SjwjUnu8J0QtxPo",
+	"oct0MxboTLPgVGhgMI100ZPApkC6r+1FU+nLbnRX/xbT0IyelJW93GG5owvPaAHvYkzfTqiWofeGDSId",
+	"WOzGXLmL1v7gVRkYVaRm8Z06l+ClWdulXZejUXxbbEYOCU95sztyEKfgJtdL10eNPWXCQngaH5eYNQ6K",
+	"IXyTnJ6BMQld3Pr1wfTXSm9TPA+Ks/rSEn9rvfaz3I7nV6c3HTZ9gWWtkjpD1C2YOdKp9N18GKUGe4AF",
+	"DjaT4dYD25HKU3+kR9lMkDW7wPLEuJLbMIoY8OWI2HWL1LICPfZ6PM2bxvsSVoozqQuCIYiJ9TbZR/AZ",
+	"KV1OePWSZ8EHwMg3GdbqxfvLagpWzjNJyZWhoXWZPpXL+hDdfQUVkK8dxIZCshRuP5UfrmzE8Sh+5oAJ",
+	"jDEpcEup8NAWM3DMbKOKa12NVr1fBPFwfYw6X+8FVpTrZFZW+CZgJqBObQcP6Qcezl0P2I9T7x1m0kCg",
+	"G/Ud6gEwsPzmepop0ETOCg6/JSH1HKvN6GAMn7GtwPl4lBRJCgj5j9cR8p951xpCoJ5J3Sv3h2AYD5z/",
+	"4ODRg8dDwPNDZNYudUHTox/idAONbDuqGKO1ninP364PsS8Gs6fMUFS+z3DHMFLRNCg4JkEi+etnW1kZ",
+	"3xOr6R0ob4qcboDXLik+p5qrPfEGM1laz3CK1nxAbEFfgFx+cZOSfl0ExXLrPj8HP9RTeBCW3VcpXF+l",
+	"xIy52Vozpbsgselho/2TeKacpAgsWdevZohouZ0yEb6yw/05hHPCpq5MkWdzIg6jrBTynlsaLNyL3JJ4",
+	"/f2TN8+/ydMNCsIsuA6Qdulx1kkGPD+Fic2qaVYKPFniInZKISev5MF1QbmfYCRZj9Lv4dkHjpGCrDLD",
+	"YyGEfhfwRvNO1ikr6ygQXmzpT+nvH8WlUgsJA18fyN+UWtzD33KDiDCRpCWUlUVkgh4+kVTtbmdqHLnp",
+	"4ogwXPd9/EBWEU5NAZkjBhHbGKuTvQIXqtmKh5ouJaa0+FfyCEv86GTX0N7lQjW+jsp6q1CDYdKHb58a",
+	"GODBxK6QU/x7HPv/at8cfawooffW+nVnnlJ+Z6fG62xlnZVFW+oLCI5RrVs+iL5eWPSfiT1GKThYXbcL",
+	"xHElqNtXTamadq+pfJ6LIbyDUZy4wKz8KGRdJ/3TJ6MZe571tw0t3thNGi6Lj5ei3x95eApfd8ol337Y",
+	"IePZ/8NjknVDbFd5dQA0xMyQmyXZZKUOxnG8JjFXcY5IG1J41hjiOpOqdBSYaxZK21DzNwkZm98oJncg",
+	"8BrBiNHD2SVLq3RlxCiNAYt9MTmWzAC1sWSOojLQXE0QrLprJUPEfwksEiKsAxbIlULIC853OYIC+/oj",
+	"2CJB1VfWq3cUG+mlyzNTrm60lLcTlbrDEHcOW9214BRWqqO9yzh7kpGNBRbiCelcovBbXtxgSbvBCcss",
+	"/H0GM+YpcVqTqznc57tKL8/K5iNmQzXwAI4+9T2BVT/a13zYHaEEvFONrP3hVzZJZDIabY+cBrYOTQDp",
+	"o9sLc2GUGcMJUolw2zW1jJOEO06wK2DpC64pA3yI6zuIUslS1Mp1ErlbUq4sJ/zE+uCeJe8Tt+f17AAO",
+	"wFe+HlNdRgd7Xnjc7k6LzjBgJGPshcXMlsqJS0NxI8u6Higi96RFnvp6rlRAk/IK03JGMQGvUdbU4C5B",
+	"iSm73/j2RLrhgmQMsu2rO9SJ4/JORqZQ//5uUSzMnDYlzUlRSifPpFUx8NFfWtaZhuKR1RwNT/CDKF59",
+	"J56++u7FNy+fnopnr8R3r07/+vK7vxQY5bxiSyuIDJTFUwAlFTe0yG7xWV7fwwUl2rdXtmTe8Td4GN2L",
+	"Tm0YDR/pBI2EN5GK7zojJIgHqkkwIfA44AJRIpRWVwg3Olg17M106HcaovN9gzci6533qfPDXRGbnZM4",
+	"5+s5Jik4PXfSvd8yIia3DtPSKntEsgrB5OBfDylCiWLdC8ZVXrsUUtgl33o7PRloOrrmXFUDC1VXvnMQ",
+	"oKYXxirdF0fX50T2S2YaD6YTzDi8R6bZwa8+0DVqbMKUQtfj6CAdRp/+iA60t1hW/oc8OsjI688w23kz",
+	"HrIdopxbaQvbolKRxQR0SnYg+TxZr5umm8GzT9Ys1VprepGUVdRbw93SnVReAeCF2O5ZGrSe/1DNGVKT",
+	"sXkrJJr3W3kj3XzSg1ZV3MNtnpMN9QR9+oeB8wrEimBcquu3yCYD5S3/G5fwb3x5rA8E9lwUIAhjIhCq",
+	"kDMcTyKyCZDg8eIP0qn1xVJQHGkH1hH/GI1HV+pscmEw2QCy2n0tv2FBdTDmJ74l+PCDOvsrNQafTirt",
+	"/3yDjabzTaweLZ+jvJIrj0Tin4Vpg1W/0ufdmqCpGIwRhujHAHskbBlJIRzxxv5H9Pnp8gx6ad2dzVLb",
+	"9Ib1JdIrwsWM+sE8jeWqAAeF0DPL3LijM8WrFYpK2pASCxx8g4c0Zv9zo/QBFgkPvj/IPCU85ziUoWGR",
+	"fqgRICB89TTtMR516jrZRz+GdGt5MLF5P6qUBPC4r1MAzKpAxBi80Uva9aWL6w63FC0fLR2kLi6bc1W0",
+	"fM9r6wr7ZJUrxFKjUgcGJCWbusJEHejejoU10SfbVgQ9xKtXoiJgalfOZrLEiCROBKK0O1LUUAzOqF0I",
+	"zEgECWeRxIPYCxURbcwV6FexQMNVyBWFl9jX6sF24NSseelpab0EQ5YmVOXTSIhcrtR/woCwyRB7ytOb",
+	"St32I+6JolROTV2sDDWXlyp226pR+V6VoghyWBFjYmhw4AXHwa3JYlSHQpx626Kt3vut5HgiZpbUaets",
+	"eQs3LAdWQ27Oqb4AYUrAJnfCEsaj9pxGGBY74TsTf66TT/BbelnxA62vBoPyV0af8ID9J7MIH17z4L1r",
+	"k6bAD9JE6MNzXZ6E2bCXGef0D9W0vj0uyxdhJv7BuvvVcVmetGcYHm193zr3NzdP+5ZuksUTYa7WhxPg",
+	"hHswhrcHLqQBUWtPb0RP7i88EAaQmw8YYL5BRrJjCRWvi8G9ivgjCU8arpiVyrpKy37kW28Gh8MYzVK+",
+	"86twDcaivIy02QGEZ3hGj/VxI+zIxswH5NltzrHrFgZ49Le/H3775X//8OTB/zx7+NfT4+w7epHTY194",
+	"SM7LccLwD8TfqidhLHJVG1mmBdu+sALbQy3qibTq8cPWtoEecF10SYzasd2bKrsOeG9NtpJBlI0QOwAD",
+	"8NBSRtJ1SQzfl9qhcCEW0pK2b4ZIQmu4EVbrC+uXOqRloK4KH+AGllb835NX3wXDvV95Gr5rlnoqOYTr",
+	"8UPYwEFbwnrPcPUlhmBFAlzPcCapg5OQeYJHeIqocGL1L1Xm8btIZZwM4h9oW0WK9ULZsWiUa1bRgu4r",
+	"Z7kdcLoUVhTPeszz9em7pyjWql80plxOeR0ac5WlY1v9S22O7oYLCWg1UkhqvthJx6zNVNZcpZ5JScUs",
+	"RM00xzkgvY79bP0KBox0o/Y+JvWTUhCCsNDxePBSbL5rnnps4q7vbwtkcSr3JkZLoJdKJdp2OcC3S51t",
+	"HuerpZuaudoAKLC+OS24QKSi+BHI6wsrnJov0FK3J7AoNeLxW3GuXNYetyty8G63yryyFgIuMNrV9hk1",
+	"4LcECgGmZVWN7iOPk+hPdC2nl/YO6q1ssCP3xZT6hNSEboR1cpWRDhq1kFVzM8kgjw54Gu/kfbTCwmP+",
+	"KuCaeS3WT5x/jTTWavLc1rIOzL1PGQS9svnwvMEVXV+P5xXey0VVWjJ3y7puY9V00GPq2uOjlc1q0ix1",
+	"vJPb8mpdZzj+8HUguKweNHAITimCPNWod5VZ2lBHPhP7/Pj6dBSmmSnaYhpnKV6BvLEXcrFQmuUfvChD",
+	"5MeNxB0OmM/Vcnn8cLxjhPsutDjR6mqzQHhcW8PndU3I9A7CNbnyhsEFW+MIunT/JrCknjtuB7Es5ba8",
+	"tzGcNsb+bj6+4QIfcvH5OeThdAJR9DG6w/3AT9ubY2bRBDUON4fnjvtefZCrwXgB65d1xgnt8zeHyxV+",
+	"DOu7tBPcnofWT64bMB/SZnYXJ/r/Yf8rfcPLCPe7H6VhhXMkYRfDEmY4WO04C4N25Rr70KL/LDwJUca1",
+	"BD0EoyoBxc7fpPldyl/FsQNyKva9v3Z0eMTcLhNUXONNKChxYU5w17Msbdc7Ebnzj+vy3duBl+JtM/iB",
+	"nPsFV9xxzeqIsr5sCAb76Ey8tTc3Ni7Gpj42RucQ8M2yE2cFTIjwa24jCPaZmppSla/7LCTH4qzSEqt+",
+	"4BPRDnKykM0lYD0SrU/Nua7+Rec71KWjewKzvc+Ws9ZPX1jAKKxKX25Cr9gR4jvCuw6F7adPXr2J0r56",
+	"L6cO638oMZcLdPrBXlFf0nqY4NeAfdj3FjkQYCKhdiG8Sjly3t84lxrm3VhY+Qaycxh7gZe7i5UY7BvT",
+	"M6zZ8BOKBKNf/jly/xwdHR7sPfqwMxB/shoxc6ukTbthFZ15zshTWL+tENmy4J2Dv2FSHONizxdyepmH",
+	"4PlpQ4YgiCQU1LU4m8wVSGGI8UMHcULT8n35j2mX/rubzNziftk8hwtEPabLnp5dq5SS7MwOtyxu2gl3",
+	"f32dD8OzB4yfyJuOOnFlF2pdeWGONoErbmH1kmxy9vDBXclG95T1WQlr5jwA8tV5dCAw/pjlmZst61ur",
+	"5McEvoHnnfQRAv+AzBcrfyrtEnbHhJsAtYSyc5jTOBoPcMb4ggjWyfki2JioY0xjJrbFFp5xGg64UrIR",
+	"UHEEWV8APsfIOll3IkHTgDNfgIGf3LFsey6YegiJ0aS2klh3/9ByyR3nN7GWK1U+I6NhB9S/9N8ePtrP",
+	"lN0Nr/TfufjIRnSQznh9qxvG+m1MDb2Gt46KIFGM7Q5euqUa0jZEVpxFx9cOHdyKSy3vmUrLT0QP1YWp",
+	"y1YQRk/xsw0uH/4xdeK0rHjSkVpFjhxWdo0gnBQtJAH71JV1bOor4O9JSds84eZtwUDNtuv/uEVvUL+v",
+	"5KO6NfCndsGfjbQ1DCoUp7DmrkDOUC5DOOT2E2c77IHv6x/p5OVre/DRaf34dfyRyH4El3u5rFXjB3M0",
+	"8kUz/78DynQ94BkcHcT9wnrgfosOw8oCv3un7P0v709rY9Xow9tg4x8d/fg2KAsHazxtV4WnxY8ySk/o",
+	"NXcmbXookzDi0lxpdJ4SDjXnefhIITgigo9Ii7EOT0gYXqhgntSg6oyU7L7lIEdTW3+Ky5InOQIJLxlc",
+	"OcPmF4ueSIlFKLyHtyNflnSW3jw/OcVare8eBCsxV/fuuEJooW9UoXXpTE9uI+ef091eAXImJOZBDozP",
+	"USJcQgxNLiEtB3LxVMCB5YjdGxm2pxemmvaCu3J/LF9SxhHEVVGt4LrqWMRuywUTcnhzg+Ifx16DsCvt",
+	"5PvIgLuFGjoYid8+GW0rO/BLLlsIlqJnmaAoPJ1P2kqOcUyCbCvrK8fDsbU3q458YTZk4cuADoyBgmo2",
+	"83IkhQk2qlXNhzLJ8KBLrlRxI3LiFN9ONUnIagddU7kJ3z9rC2ya6rzSm4p40NoiKrNyR5EM1opxjLEU",
+	"B3JN4E1LjUJ6qFJNKcpjni1laJQdKuGyG+ujfKeaBnGxemgz6DY02uCWoEG6C5UOlE4RDDbEvPJg6W3u",
+	"Tdkeccw51egNJOnTZtFKfIGZgnbMjO0CRF+9wvgSc8XkW1yqVSHUz0tZc30s7gSNrzJ46lF6Y/gxHGp7",
+	"9bgCxx9RK/Fpo9en996ytrkVx4Vs0b500ZbI1D9uIT30AT0QgeS7pd+oN3Ol4/XRWgg1//n9hAQU1ax1",
+	"cZ2ithlw43CMKTQYTzJsv6/3RZjAuJ+qnh0J6VEAmH8udUUWJFxAtB0506gJwl6qssCT42EwE0BEfApZ",
+	"mpINBAgvobRaIUu5cNU7VfjrjUuXSvTUoiGbOiLbIjxtPepqsVANA2i18hPDGxw8foOl7CsWBJuKBk1B",
+	"T0Q8a4mHF0frEf+u3Tle5JsKpktYC2RyV03lnNJdsJr1a2Tr3UZf5PqEXzx+2frl2Sg8WdPu6V451cfF",
+	"AyZC3/wqzccyrZdDZCQxs2BZw9Z7KDKyaXXgmEl5hCHYnHa1EYcBn/HjjIJGuH/aksAQmdTmi2zdtEB4",
+	"ksmIJh9mOOFgI//u3hcaWDp7k+HUFmfSqgkOp7hJYfFdVaH2Ct0gvvyZeldN1fc2G49dn5umchcZU8lf",
+	"sZZru8DThQRFOYGptxfy8NFjsoWfTZvVwuWt7y2w6l6hi5EzyF5XkUWOSuHy2xiaqJUqfd0orvju0RPz",
+	"eAEoiPQYXHhu8Agqasb+vKyc49QbqnRGnS2tahIYQXeBSfWyvNdCiCVsAcYYhFduJKRWpbITamzi8Zr6",
+	"Vi/pEwkbr41gqaos/YI3G0r04pjMicSlKLkHphLvpbUJ7C7K9leqSyGo+tElcMxnK9gnTpNKscRvD9yD",
+	"8xricdh8kKAG3HPvIGufqLrqw0QcjMCHTcTnBw6la0wi8MBRpdGdOWFpXPGjP/qRfpkMbNQ97xgCTOae",
+	"1jN4XIDIDig29T8jMhBchPOFaQhFttcwtDO0oQpz7A2FHIPvgZ7bwfu1vqc5u1Pv3g2w/sQhbY0f7kAv",
+	"evsOT34zJbzEZe9QAXHs0dHDg8P9fYrmHT0+ffbD/30AcR6brYMUGoNaw36scoF/c9l3aN2XfSdIjv24",
+	"5wBluh88b0Bzb3f1MhMl9RZ734GT8jLkLjl0p4PsjgMvguusauJZgPfzxudcaZe0fk/ZrEDC2Ltu4kvI",
+	"Baa1yLazVtk232BwDZLDHgXVZq7KwGkhClTppDehvEHy1s1TCXEN2RR6XKHtzFcX7NxOyaYEWt1wKNNW",
+	"kgg9sdRk/OnBl1griz6FwizI7NqnIVcqfTzyhbQHplvGc/00dBO/+2voMH53ErqO33GF9fhFKDSTtB8G",
+	"9iGe5iE7QynQpulbsK3skTfAUCvjVj1S3sgAGbPefGQvvwy22G+IQvcIFp7zekpKCTawk7BQyTCG8Ohb",
+	"iAxrN3gr2kHEffDgj0nGZ8ZmIiN7PFPgeYRNPBIygOmLP7HCBTb5i4n/uvizMIm4//JZ5zn6viqLP6c5",
+	"0slYIgrmsEMUp2ifrL6P7bS+J8/wy2dI//GX76iR7nb1htM/JcMxi0OMnQhSNYaNpVH2GC/VzSzaXcJO",
+	"ssJtT1y74pho/xgbKjH+rzaw8CC1Ge0dsJZvgzEOFwF96ToMO8bmA3adCh3frRp0rFoIZKusr2pvUy6L",
+	"Ybc8dY96cGMlIzN3v9OI7xOH3rrNNuY/dwNUCZjdf7HlxNGg3g4K8/fE9jpJ9k5kOFKiRovlfHGQJl8f",
+	"jaamadTU3bswjVXrMXyxVsImxRGinmMFZrbw18YGd2rQ1dgn0FOCwbu2WtezODGUdZlolbEzMqNfyRYq",
+	"P/F+6ZJwI3lGxRIqh43l1fyQ5L55T7dm1G9+/XYU1/WpdVeOcToqZ3HVB1TP3Jqb3y6VG8luM1GepBNe",
+	"p0oo5a00VQwJD2ZzqYZQY5f0YOqb6M0v9R3Rykag7Pzyx1duaf03BIlE492IDHGjcZtZgOZOd+sEAmlU",
+	"Se1v0Mt3sJVRejcGLQDRksWUTjQqLVIUwZy2B8pGEa2u5mY+gOtKSx87jn74jDq7tBlxtbXmAhUQSze5",
+	"JRwa69J7PH8EhsrlsGUYv3KNuJT2rDaLnzYJmRwYGJmqI1GHRTaqyqjLevziBOOx1zqXS25Cf1sqZxXk",
+	"hY5A4PN1ENiIXVhpQVj07D43Nopi+bGs6fObqPs1PfwdPhtrAlxvIhFjPwwxmZMaGJ7kN6w7kxwBPNdl",
+	"KJmwVtrVLJSO4OSzIMfZTDBzRFaObrZtNR1Cld0Bbgl0DFEqyFxCNBdGkHnfRBIdEhglaTnZmh7JOeQZ",
+	"TbiBCZ7jvs3TZkJnam3nIvpzq7IORjlqpUohWdY3eqpCnIqorKDTmdnW3c3862U1hHrvQAyv8/avSV98",
+	"QMrwkMtxpARoiEo7H5VGr++JJ6skpMmRcwby3J1lZAu/KHGbcDVupnf0YQcspLtYnxJcKd+/+UbAr+SH",
+	"+UGdnQDEtgs03vYS34dVvMGl4qtsxBb7d6MrzZA5xPtFQvzJv8iUFA9O9kwHw33WshsR5dmw21fhegpc",
+	"g4DwGkUF9kJqhlaQtgUbTJWk9/6p/6n/V0Cv4n8FlYsW/yu+VRLsMuJ//6n/9969e+F/8GzhfSM8nEL8",
+	"r3i4vy/+VxzHeEIOrSRGjo/vCXqbhzJBm0Z49TRxu0mu92aaxFXJbS5UXUdsWw4S9E37gcHUsDRyu/2T",
+	"v38jwk8JqI2ZL9Cz58cXQXXo/QN+fxoRx9B8l8zxqjH63LfAR2riOVps5dgbDnxuBT/a8h4F5G3CvvNh",
+	"XIxdCbvIjNT3NzPNGQaGUUcP/HBlXavmCysaU6uAJYpLhg2G6uuovVZYeW9RTcOTU/MuiE6cO039aeMm",
+	"WN2K+nvI/REhx3Wl2mOdXQ+dpu9WNpxkz7DCc36tpEMO4NubK3dhygkMhYmAGnzEg4FnWWSufSoivWN9",
+	"E7IGrWI1wXFaev3rlBQr62H+A32BNS4+ecwXm5+5WmAOrUfPN3GLYClruUhe9fC0/IsNt6SFQzv/wvID",
+	"vgUY6wQmk7axHnFKtyffUqkfnsbIWw1TO1tWtROV9h1YJ2sVwR59JxTHEb5mWCPtGrJmJ1EePjYoQb8O",
+	"tYCpCzTmTeaVRcE4ncjZsr70JQ6QtMJyZCsualH4GnxFdzsZcXV9l8g3Mxages/gfgdUSTm9XC5g5Pya",
+	"b41qOMRGTsxcQSEPoWqrkqQVeC59Z1Ib6+JrjBF1icYaZtRkLbKtBp0xl7AvlP9VkbeJC4aH5qt55SYM",
+	"z5kuHv4AbUKNEhntpOr9VKkyNrBcnDeyVBN/YaVtRABd6cdJhw4xhMiooKRbNirOFnQUD02WtkXUB8Va",
+	"VfMuwJd5aF5ANPuC9a4x0ZO9Uo3l4OFSWA5u8uBx5AjeQz43VUUMTcVTFpmSx+U8U01ymr8zLbxp0sn4",
+	"TISy37LL4tandZpoRLSZ9AQjfRGJEQqBb2SBKKgUhjWhOxvbOzgU/5sUj8EooJeze98ZrfxXfJTmKozI",
+	"GTPBdGVqwjN5PPOVjZXku3chPICvHB6mrwBrZAd7XEDw1RB/OXyIO+knfG6oKA/8jgF7WOyRIuJBEY1F",
+	"M5qlD+ebz6Uu09GDyullBtqgw689+/fgkjAsIH2YDjzPog5r6XFuJI5BI4+i+ODlXS8ehXn9vDTNck5P",
+	"+4WbKydL6WSCfOsJUDpfZxbrw+C3OEOCLIYIX44kbLF31AfanYQhhfn4+Y+TOGYnpqBjqzJcG8IsnceT",
+	"s3IGlAqLr6SL3NosFszmfH8McI0vXSzxEHEST76vSNBbu1tq+U5WNcByxx6PQwg/HPRqyhwjbZiCzoJI",
+	"wDYYbDVxUnUEytF4lAqJo/FoTbDDR1rgh0EIQqckCyhJS0GgwEiRrvCAQUypOICdwm0/osj7Wi4IZYQu",
+	"YXJ5xvvSg/mEyy1pMEKA06XCf+BNAX+nbB0G3OHS2O1Pvr50hqeg4YiZQ7JWPo+ge/LwkaDOhNPh0chp",
+	"pMl++wVA8saxp3w/BrJOEmdAmxnTF8g8BqOal+olzeNNoAn48nvaze+ILJLHThLKoAdb1AFfvUgoBD5/",
+	"Z9wLJpKk6VcJncDX3yKtfGfccaAU+PqYNve5JxYayvfWD+tVoBn49EbJ8hWRDXw8AdKJeM3wFeIwfhuJ",
+	"J+kjRXYv1TeehvyHb0xYnW+AlN4ESsJZETW9icRE4wm7Bx9fJ0QVYhzgh1NjvmGyStb6RVX7b06N+Vbq",
+	"1ZtIW/RcoC9a6L97EqPZBzLjnUpILaydJzea5nmlO2N+RlT3OhIddXXSojv67g2RHqjY71QO7jKxgq0b",
+	"u3Jm7iqmMqMd20ynyyYErA9LtT5b5fR8Q+bCtA4B4+W2q1mOxiOSpeB0KXdlmks4qUi9ptlcgD07zwCH",
+	"trmKNgYNbl4RfCRZkiTlhSsbYRmd4Ss1pC4T7qyvybQzPOWxSD5HL420vPTBEnQZK+vCaDGH510mwSb0",
+	"NZn2RqtheYFH3A1aba6bqN2EYicXsiOemkZwuZhsDFwKcz4AwYHtW1zFJq2r2o9lF3cmDf8Kke3jxMOJ",
+	"H0G+0hNe1cuK2V1D1b7Zzhs/czBF8k24eTolcCaNsst5p4COL4iLhy57anD4Nw49wlY+XT9aqISchzUh",
+	"KxQF8VO5TrZGEb5xbc4p34AACIYe7MHBVs/fL2oZkcw6vBvdU3ab8w8RlBtxrpxtA6pggjs9CQI6uy1Q",
+	"ZK1mpPXwu3Cu7EJNq1lFp8kT80qRjMMFmRoUoOyyyZf49e3ZwXX+SaNn5NkMTkYrzlIthlPliVOLrUFw",
+	"1OQ4LHQ6g9xugQTBxaBvGLx+3eL72VFV59lBbcu+7k3FWOrKtTnaUnO97Qlli424+v1oPLIXssERJrlk",
+	"GeLIx0ZgT9uzw/7SmOUicz7OOyXOe+vo0R2Sney5b7sf0gUfoVTKP6IXt/Ag6EsNEynpiewtNFfzMz4Q",
+	"6yTNdbPzv20vJ8iFerBzrP2EXe1eZXBbIT72XPtc705/Y2Kh0eteNS27lN1Ulq/h2Omto+zQD+1a2Ni4",
+	"zkkxcppWLz1RYGZ/QiFDn2RuL3wRJmt0IA6usLq07B3wiZhYHM0WAbxvTyRY53LhrU4Bs42fH/vCXZPw",
+	"GUr20Aew3WC3lK/IGEAAbYu/twYjCdMmqWANb4ecsPAypspgo3lX+iQh5DWvfIhTo4fiVQSRhAUmNxd4",
+	"fmpjFefA07etlHFfQ2AQg8c9/FZ5Gr5m0kFY1My8kvIMgewFmz5w8Srrw9EHj9oXs74RjEetcuXpKFrG",
+	"JmMNUAW8dxfVgkqOq/cchIt0hwICEbW9ldy+BOX18NHjrQGUTOi9BBbCdgPleggX9Pp5okNUECuk4Mj7",
+	"XcJ6r52yEo9oXsSkjcCTiEZkj+5JwVghZ/Fj0U7PSJ82SrZIBw8rZ9jQecU30doaw1B5x24+gax0sIVx",
+	"262cOx8imbKyH39JtMSR1BrjI/njdGmdmavmHnwflu7HWDl0lKpjC9Wg0xx/QG4bKhgcjS4W960+uE+p",
+	"JB/eflhPe5vCUVsutq3giazVU35056jH9Nb7sEvker/6kjLhbdvRnjCy/42Af55lsbOwfa2dKX9tzpbk",
+	"uiMbP4LfqhKdAwiQ5yWhJCCo277GhAbuZbjpJrUvdG/EFfiHUZkKuS88fOyLndgcp1m5JItdG+944ihm",
+	"j5ZF/GNqtGtMDey6kVOH4pdphF3gQQWu6CwWTNwbXbOW25ZthhVbl8SDEJ3RJXbd5w5WGO1Oaa67NZun",
+	"7eXIXaZ/Y4tJdzk/WdvJdhi7uCg3iQvuXfTbWeqNCH23NNBjBNHJxCqz63XSh61bEGAuq5QYXtIEHIY9",
+	"8ZrctRTsQ0A/fFeQd51xkMpJrWauGH5Edr9wuFDHTaORw4BJdetL4F/WNVt+Q1oHlullQSSFNE4rt4/z",
+	"y3g3+crJym86JP7BTlA45hafKR+zxhFq63MdU6YgXCULuNIO9kFX6yAYNQrj9jpV2HaP272F5Nk2dWxJ",
+	"hP1rZZ1pVuvHhspRDz/obATLnPQ87u+6VydArg07QHPZXA4f3reyucwNzqqm2mGWJ/R4riGnMlasE7LH",
+	"iTPlrpTSwl0xtNwQ8AlcOG55HDYkjNkvQXZbERZvfVfJaJjaeyrtHj/MGogGGOYIfe8Lu8H+hr9MhrjZ",
+	"aMzIzb2z7TJb+D7wXAJbKxgqlhLfWzW32UQUIaUhZqekWvmhCngrzCqAJnY9or5PKtQM/eHWNErOYwV2",
+	"06xDDW8KRqApP/V90Mc3sSf64lnojz6f+F759aRv+uY7HMEHDgDZlr1Em4gGFQ4VoRxHWTUCjcux8Hnl",
+	"0ONnSTul0LsM8nmSS5Em8QyguR55PiYLh3TYGNFNmzBOysd68EsfRhTNFb7efjBaXEhSpV8+E5W2TskB",
+	"oNPsomQTekLg4yDOeuN8mH7ci/7j2mNl3+XM0l5udP/wI159657cpLFrHtr8HkYEFugVmhYF7aotdl1y",
+	"v7p+tluW9G95LuJ798wAVwJJqq7bTjKUc7SqOP3IKS21ExoFnTnIBniL74nnWMVgjRyBSeU5jaiI+kBZ",
+	"DhvRZj0wT+oQyCl0dgvMB9fm1exp6Ia/OPW98edv0075u8CCfCPJEPirwIT+avJnmv28P5klBPSMY+ZC",
+	"LuUtrGEixVWa4fK7vsDFLlc6DO+pWaxyl/qFsW7zDRj5C0YkW+aoc/jlKsiI5RK2AQOO6xh1c7MCsOsy",
+	"e6yhAAMI3I+wJXBMWBmiNJgCwtilhDZAv6YVtV8+y5fyvtKqGbokvlR3GFKuxQDf0zmesJ4QhXqEr2O/",
+	"3TXeEwXYmYoj4OzYLT8AFp0CJ0otdM+ck5ewH5XDCBv/rCozj87NO3rURmJkvx9HX+KjdswB9rGsAa5p",
+	"ZVNMEX+0eW6IRnSFlQp4rP7PwXBEQL0noTX49IxahD+PY6vhI+MJOdXM81T0Rs6cgJ/xqt33CK1+NhRr",
+	"Syj0neof/dcSotRP4mvbBJI5R1urK9UIivVygs415WhUTtgLCF0YgMKAMUREtzzvCCq0NrCxZx/5O4VZ",
+	"xTrGoDzfdOdCFIvSroHxn60SGpmaBQLfnqmLijFhaiVL1QTWEZbfOlFWZSvWedji71IyJSnqD0PLHthG",
+	"Ti/7Ic0gKUxOL9PxV5sqlO9SeLnO3iO1ko2mND5iZrioOJ0kEW+J/vor2ZRe9Ie4UQZ+5hFO5RKSwtvX",
+	"MO3HaDx6Z8jTzf0NjjderL7xTcCHfxgX/v7GNwVnZDEg57ZiGR1CWgeQPsfU4cphDzmq/ptauCdyelmb",
+	"HjByOCQQltismVBgXCmKiigVgK+fXqgV5/Z7+qWfQ4bgnFARQsLH2iUOasZkU7WjFRUSoWg7j4ZO2EVJ",
+	"KdariwpdyGolzjBZSptQ/iEJdhpocegFJHimdNWRTOZqbpqe6rJGT8rKZg7Ri2WD+92VdIwW8IL3wMDM",
+	"f1qW5wmkAi1Hb+I4WJYqd3Gh6m0Ycr7PQkjcTdw5FA0oM029U5o3tRNnggeQ1xZ3905MZB0KTxQsv6o5",
+	"Gv+m0pcZ0zAmS5jZzKpcrE8SUNXm2lFC+MIKbATnfgHao59zi7Fgvd+5knbZqKFBQVugKKVLhqJ0GWLG",
+	"K32ZZds9QUbxkuoQ3aaoIXmeaam1XjPjRaFIxI2X9cNdGIshX8kKA1i8gthaYjmF/Ilaledzpd3A9eNI",
+	"wgy9P1k5ZX3sZRnToGOfu4dwod9z4poqw8U97HsrrP9CycadKem6OPAd3hWeo+SzgcOxSru+iaehazeZ",
+	"csvhuOUGQqNIfzxYCEzYzYctewotn/pFBnOrbBSnu5uG+FM7SguRKTgvHb1nkWJB6UTsvE4FR7IFBhQw",
+	"LynEePE0MEHWiLtDv00wW8mXJ6vr5PPbDZJRB1s2RjrEGFEf8gA8e3hbPfH/xxz9Tw6g4Pj3mZhp5ZWI",
+	"PP/HX7wT9wNEyKE2VKifReErS4LyLRtV+vq5280+yVTHfrf9oDfRUS6arBul5wMBG+tiNTD4xZcWuYWw",
+	"GhqR0qrZmBi0Tr1YIxQWlcALJpAfX+m0wleWx28Bbw5ICK0awWahoAq9OI6/I7lLLXzOD15imMOnyluR",
+	"5a8NT9OTfANzyBc3bNRcVqCmT7w9Le/VT+19BKALCbkRw8ddNGZ5fiFkZ5VYJYYB3J5U04f1gtPsI3wY",
+	"04399b6hG+DXQuZgByEP8tFG0wrTnTDGZL2W4gGXS7xgz9WoVIvarMRP5kwcQF475DFV9wA0qgOZvlYf",
+	"35PXCMN7RyEFJV++cS0U7GyVJxFAL9Jcs6HBUxjKliDGQsBsyJ5MP+9fBiobF8GDt/ZTzv73EuFjZhVD",
+	"F6CVHwFkZnFcHKKlEbmBErFBXTYB54fNqcMTFUJuzzVycpi40TrDk8XERd9qXLM+IntDWVl9FQhUXRJw",
+	"Blr4Oe0edBG7CXBjdOO6CDXT/8ZjBs/cchoKLYlWVxRX0+ECPctUVGVBEnAByXETXK+9AaCrnGiSolM/",
+	"3s9F69fYSiBEJS3eHKF07YPHDOPbmxm6bs/bAuSJq5uB8ITvb84heeuuzR0ZXa2bK9TJdN+OZUs3lC8s",
+	"04V78kIbmUkTDIq8n1bxZg5jTroHScyP0MNFXEhd1m1AiLxJkU17m9b9jSEJK5Y62/T0MTijTqEflHIv",
+	"c6UNW6Fd1Yyth/gwVU2xdnnj3NYWYntnj3vpg5ABMqRqqnK6beqvqnJKDXTBlfPbFe81i/iJmHLJ4FgR",
+	"O3GAtXH7vE6VdTtKwiSYfWHFy9ceyoVizJI4NELHAgkBHD9JNVVRWXFw+CXVT9kb7Zy4XifSe4aztQTB",
+	"iIMMa2nXxmG0ii5OAO0ThRd1KY5FG1bHPUpROz18kIDcv9uv5hXGbzgjnLIuomgGBGBt4mYDeDP+QKBy",
+	"aHbGy3acoBtVlnkQNJjkp3mSb9kRFhFNYVctNMlBNxSznWLq9tWfGhIoPmhR0ulsuaQzZRAyJyAXperB",
+	"YjayfR4c6OGsmOSZeQAsHXShHeP6HSNUVk6F9WaNLc2cwl7x9D6kJpBd3xuE5s5LEfDcNxBCH7uK+Dyx",
+	"T792uf3DEML1jXPDr83LDlIBuuBpBHTkA0BzSKhEM5Fq3KSRlVVl+Ajhw00PrED+do62eAbJ4ApEjaLa",
+	"YMJ5uwMJCtmj5DgsfgCeA4fs4BvZ5SRR9nX3KhiaCcoQF3E3gllJvDCNOKu0bOCcNI2qyfyKmFyUV0Vx",
+	"CShGxQbG8IUoGnk1iV8WaVxYVzPQDs67r0R6XWNIMsYJjPEmbbGCMEHdaTXBH9/lcgheauENzjk3chDP",
+	"Hx5+/fDrx18efv0oEdL3sxjZcgX+pwm1Nal0CT71nD3qQMyV1IkPkV8VlRXfn76491UwD4ZhHGzrnXzi",
+	"Vk3CZXLdJQSqmCwGkGV/YPaOpUg/ZI7Hd+rqGASzfJXQrSUzYgbowf7hw+0poDsI4L4MbMd12SjFx+9l",
+	"uDq5VjWnxEAnNzEapvd4lIsoO3C3CffL6Mka4pps0TTjFmXUTdjCRfU3lbEnhXQzDiosoDNOKDGYYr7u",
+	"Ed+EJjF8ERNDVGdI3XIdvi7zNdPzqnbRHJjNXLkLtbTXoM+8rrV77Iis61czTCLdTulvd2ve9pesB4Gt",
+	"NFRqKsI0WMXwyXO5Guxr8Icw1kF6vCmTdPgUrJo2qidFin4TzhBiMZkRz5VWDV6j1YxpZpjAv0v626Ka",
+	"2k3wVD5DyZnEPc/FxDngeg+QhLEiTiH40KO4OB+LIiQGFKj5egffnGAto4OU9onyQMcIfrtwAMJq3lW2",
+	"MhreP1O2KlW7Zpe7MnsRjhlvuzOFNUFYub6q6nIqmzINVILDRhNP3qAXij8i9ATMDz/zYzD0pVW+VnBl",
+	"wTjNUTjs2MS1YDtRSG4lB2crfgd7lJ2pURhnp0xXPMAP97/ejjEQ6fXB4TVpdKAZcJ0JP5G6449ICx85",
+	"LL/j0dtG1pla6Ui0yd3AZeB9JZ/BfgNEiyR7+9Q0rVRoIjRZX8mVDfozUFt7C7wH1QXs9Zvco7d0kwyq",
+	"ZVZ7NSM+jbMIHldfPkTk7h+g37yKG9H2rs1cWGpvh9sT4lyy6dVi4u1TwwL+nkid1C4c0+ekxiF+fvn6",
+	"2Dc6IEf7TGp//25Jwo+UFVO3d765mc5/2UmGwl/9u9ukpqmr3qknjG2SObBNVZ5nALXyRpzvMSvz8UNR",
+	"K0cJ+WV1XjlQ53SpGjvFkFbEKV4tLpRm0xw0JgqHVSbQvoWx42Xb6HaxPEOhEBqGvv5/Px7f+x9571/7",
+	"976e3Hv7y8H48cMPfxxl/SNkw9t2n9NUT/zTfSXM/O9bFpYXjlbR+2GHYnQM8Lx2/areCfR4f40bRv9l",
+	"hyMqiKfBaxXLXnb8b+MQTyJBMz9v5By3rnIWY6D32sIjwtvcNAjhWtv7q7m/elESvlNX30Z34tBdZ9Wb",
+	"br7FmtbRa094vL+uc2NF3krZ+w8PMVbQsETKv07n5f2+u1Na9fhh/z1S8DALrpxBz98ILKknLTnaFl8+",
+	"A75iL8yVYB9bkkfaMe4XF84tCrI8SR2CAxIpzV/hfNe7Vr7OpVrdJmGHPb3+7djeno2Z1Wt2PL/1v0Qq",
+	"P9xovhk+rLZtbjsGZaPkPDtADrpbDxnaUTvZ+ZrsjV2Lx9fuGAaZxqUPUiJjV+sldXfBJQod98zHA6zv",
+	"Ztg9jhUeTknB8XndXDtYJ+U+vDzEZY3xl0WjZtV7Sg7mXM21VM0QR209VF5cU1F0LbKcaN7DDAtUibGh",
+	"os0SC+AgBcLT8xdjj0uYljLg+pt+LtIraZwVFEPOvrDJJMiCtG4o+sx46Ri+gVLjkSqL3yQzXF+c5ALZ",
+	"5/zXaMVA6iQJ3mLtJ+nPhXBXQB1A0xRk66q5MktX7AmsSXgAPx2O0xc8dvdVUzmnGJkLT5BOoOBhIOgk",
+	"ouScUK6TybFRbtloO6YckG7fo/Enze7hCILDRla5Qpyn6r3zxg98NpQlfJo4kJ5JJ0nz4pZSafX7718+",
+	"i7kEgYX9wO1UbFGlgGN8jdkJMLQWj+AMVaX9WcEfxyH1pnKhsJHPVvXd3eK5oRFF4N4uk6ZfwjoVfygS",
+	"BCqVDDxB1gFzABGTjUtXTBf3/8/95eI+Pl3sCb42bAyXQLckd4iQFGhnS5OP+hbas1hnBOTNpSPCnBPL",
+	"iTrRUIFGQAoF4iDnNVvXzZZ0O+a+TthAOHsoWe+J4wgkzsu98ryUk6zAHIg9Zce+DYiTjnM+SQzAM9DU",
+	"KisXrVVEnFX0J65F4Oy3mMPjzfrORxHA2nvRI76cJPS1o0gWj802x4aZYDnUG0midyZto5A8kdaXQlDl",
+	"jcbJ7WFUIMx/jcj2+aqLSTZJQtpYHMSf52ztNnxUU15ARtXD1uUJr9zBFdVFbKJtH0BPu8r4tvvuUEE/",
+	"7fRm0n57CNk5QmUhdCe86UfkTRwNwMRDHbNK+8pn667P6lzlgDiOGcFzOQ91VWLj1blGwx9cjbAoSBS1",
+	"XEFBspxJJ19n//jMmnrpVKgRDL0cP/0GbqObZcD01pHJL10CZ9eJb0pLNAyMjfVbdELPg82XS0Zlt4x/",
+	"9NOf1kvrqPxrz1BulvbCs/BLMfb730dyJx5BpJvdG/J9BqAkQOrwJELH5BIn/fQDDoWLgjoDJ8ClGHMq",
+	"LV6L/pQDs8JelnYwcAY+z/bFvqwu7JpM2LAq4FQBMV91M0krx/V/IzdcIz7qr1Fql1Vb5JPiqVZu42Dd",
+	"wrxD0lSlER0Vz1HwaoAtmKQMzBW1u6ySN+D37V7YL1ovBN+v4e71oavkQ+G1u52dy6ennFT/CtAbvHla",
+	"IKbV0LYbvBk3R0jiQ2ntnAjjFqgWw72VfNdTCB+byF7UOWCKBCknZNOZ9DT0dLJs5FlVV26VeuNmdqWn",
+	"vp7gOwx2NrMZhUWaZpWNeyR73oDMZYb0yOYLbgMTbSFStdEwKNUQJn3GAKID9xNy9ndJ0dNZKEtemUwZ",
+	"Efhe4Ok7W3lb1xQD6XckPOpigtEEvR3hr7u23HsdauOyqSYpGVc2xQ/guksrNrgDwlIeymrpBtILxeT2",
+	"sDiJzkyGFLdjtkTCWAgZF0kjSdyNsR51Rf6ssOvR76jmP7/nxPB8Bbju5vOO5qItn77+XiypIBWaJ/YR",
+	"xHYwigL42W3+9qlC+qsv7WqdWYR9uSPUX/Sh9YhO2rOr9YMNQ5w4M4Eh9jM0KkGGCFRUZ0F6pCAz6yJR",
+	"VbPW/b+wLcy39Fcmw7FfLrhbvBiF5Nopj+2NKh6Yqg0Yl05K1bObJ2K1GiT2NvD+txemcfnrPxzR5Abg",
+	"cmNQ+DvM0S8SMiOEnYblU3raRqL3cgMX3d2BtgZgzI3BjqnOGiUvMdqmKBXWNi3h78qaWjr629+I8Pe0",
+	"Npa+ZeYTAMGxAnrA36ts0oaQVlhj0LRX+RLolbNMZWzkCwJbSLHBojebaCvL4uASnWCYx9rc36gpIxMG",
+	"bBKJQo6Al8ZrqCTD2EVcxQyzbJaqNfILNP7RKdjDoKf/Eq1tSGBn3xnHQRwsadMZHIuzZYBe1CZGE/FC",
+	"ERg5/t7cyMOxXOSX8Xv8PrV+DbnvemC6QjVePNZ96s733sWfS0TpiSBC/o8egDwK0aZwIA9VtTEsVZHS",
+	"9n1wKgZhZKfXesSA/HphmgmOLiMWttfsHz6kqb1mvVJHVKTXFpR9kRjohOdTAfJrQLeV3vK5tzG0atAE",
+	"6ekwmr7J3TilOSrRObFS/mQals435WPhMSa1KjAzf4B9/BIqHNtSkZNLbzv9xEf7CkeE8eeWD3JlX1Sa",
+	"09s6NlwA1MnbQ3DvKWsec7gmkJdL9WPXfJf7D7/aanX/eamanuhR/EnQo10XIYaIlqoRjSqrxuOUoGv8",
+	"yhLDiyLl/zs1pfoveTb953J///AxXon/9X71r040/uHhV19ts6HPCGqIRt23rJyC3Jt1Xc3Eq4XSL58J",
+	"Bg8mXVUTzn0m3Sof/ZfiWIb18L4J3BG4Ily32PLf1GpaG3k5DKaib44nsPm7UI7S02bl4XcdD7yyNNA9",
+	"8YoiuMMOhkIVIUGPZgROHxCD+gA7lk2d79+v0BfcZU+FmrUEmaYejWla2aV4p5qmKlUnyho2s65ijDWY",
+	"eiaes47uKze9X8upuqr0efhjD146ejDip5lfjtAmPhqPLtWKU6H3MH1zIrXRq7lZWo99fTTyTf1/B/uU",
+	"+D0aj+zU4JiZTSXB3DC09Xi0OPRNTA+GSM5Gpd9VjdFz5WNNABuMQkJAqprNFCoOocTFOtdrLU7+2ini",
+	"khR886QOaPiVjNyVpugA3RrXO9lUiBs6+LZKt6CfD5LbHMvv2Ki5gFs15JLm87KrOWWe9ouKhd9LMa/O",
+	"G+lU4ZGoGj4PtKKiePb8m+enz8V9w6RoC0HFAW37jOwu+VX6QjXVxmFq4x3wNDzl4thiKgmh7AJSUOXo",
+	"8kjqb1GwReXET6bSqrzRiC8p42w4ehafjpzLN8yDSlQrdxRE9sIj6nlbN9fWmJlE86SqvWQcKaJD/+oC",
+	"xH3P7RMNhJ6kGC9uYrMg1UeVLXfSluICahXrzweZC9ekdQbah3QcmcQmnvi9ZnDRTgLnTUo44XD6882+",
+	"sLwGRlPQA1Iexeu4UD+3zQZo3QenoUWZehsSDo+1W7Rq05LZnC+H+Hb/hreg25A9dKjTUpb72QqWKAbT",
+	"xJrzoRaIuRq+EE9pYD1rsWuFyHCRXh9fKCxiLK/czSOd1ggdsLaW/2M069g+3jCN0gHIkj0olu+KMa11",
+	"YZUrUBbBXApZA+s/v/CJO2jpwsrEm401XY/0dcvyAmK0ReEjdzSWDXCYmQ8nWtQkWlc848bHHKVcKAX4",
+	"I2jlsQ/JwoikS7XyJi206HV8wrtz7rJZTZplxguLgiFBnwSObMctUEcbLhqU7HAmNI+bFRWemaxIQuQV",
+	"1yoGp1m2txCyqi8TFEN2vew5JkmJTyvnmJ4bhW4jH9h2C6YbsONOKGezypqyTy6rRbKsKZwPKbVJzelE",
+	"p630ea3Yrgl9MCQ21HLhhsyMfQBAKDeaA3qTNqMQURAtHkmq+MFpazAOoB5oghy/IimiDpjCLUu2/YJc",
+	"sv4Al2pWaRU8xnd+jPPgJUxtMcOV6jt1As0Sbp/1woBsRZUJbxK5wff5YEyIjr6qrjx5+KuIc/jsSjv5",
+	"PkYZpLIRchZxLObSXsbDEitBB8ViLt+nw2ltxY6oFOPRUmeB0f+mVnxIZsYD+mfGyyDwd080HwakAXeu",
+	"xQwCU0xQVeVmrFgdnMEt1Fg2aiUHEkNJ03bJNYkXRvya7o6yAah9fUdlJW8gbm6sLpmTQF5Dtr27GVLS",
+	"NMsF3qAzUkyptlu08NslRjTt7ehZXvqy2Z3rAEQBPU33mTBqYFoEMud1G7TMYGUnJw4GWf7HI2qnjTiX",
+	"/MyxnOs/5CHdU3MEXa+M7x5HzFDvRKs9Xr/qX5nlfs2oPPBry5+/PrhtMc2hbB8Wyr5n1UISdgQDOIyF",
+	"a5aaYnGwxOrhw7Xuuu691F/++vsn37w8+et2ax4DKy89tpYb8crym/0EfWMrOzWzsRZyX9AJ7SSYzxcO",
+	"jKM99xvyG0TPpaIKwGNkUw6MQ9m58PJrad1pg77AGy8Ot3MDxYep9QQbzAKsVrrqrxfg1HtHwv//PXn1",
+	"naBmWER93RhnzpYz4V8DnqOQcT/pJk9FKlVO9hTUeX4q2ZbPnl8MOHMGY5VR2Xo5u/ct5FEUNxFUfrJG",
+	"T+ZysciGcIVJVVaUCnhqGcdkndSlbEpaDG5jY4VPREHbVEyak/eImYbO+W2Bb+/m1O9FpW4GBR/D68SS",
+	"cKt363tYoC2E2L5qqvNKp1xrM49IiNjD176TdVXKHuWFDSD+AZrb0l5/amkF6nZX31SXChSJykJ2UmIb",
+	"4JgMkGYB8cfeQeBPHhcBmxqnZ7tD9UkwcZtOY3Bxurpb+QrA49/8HkgavC2Gd7JQ04/N9ASpn3OKUzkQ",
+	"3z4RVEtfKD01ZZtjxP3fzJaeISuysfvNPGnM0Lku2pa9gYsg4G+md+d9jgGq5rx6pzRm9mNWoPp5KetY",
+	"nZj1Osgc2GujiPwpwZl4m/y9d3Tv7S/744PDLz/8+f/94ybRZ0cmkgdrSchjC7DIGs2u99FThUefLzHH",
+	"EYgssiMf5gu0QI5e3OyBEDvUK5DBaMwfXocWYHCpArMuVsHXaWFfhN3Ss6qZs1PJG8ipjh2AncAWJ5Fb",
+	"aOHkAlItb46PZtqJ475GC9pTsO7ljrCTeXCgFY8VjIKEt0jo76r0pv1Qe3Fvt2IqSzc18+1kFof9it8g",
+	"3N+feiChOAfZNZUqj6A0A/iExmizwuiQImgJgJ2BFEPRD6YR37/5Zm+odO+HEGcy9suY5aPr88iVnP8J",
+	"NXguR8sWzqxxE25C9ucXSx3KNbbfDEHAlMm7JwqwxHEF2pUv69Y0Bn6q9NSAvG+rd74Zei02g6n1V4ky",
+	"6BdVXJnmMixs8HMkZUTbpWmJgkbjEc0N/0xmAYoEDhRj8+OwBp7cZK1f+46S797EPpNvv291n/zwwo8k",
+	"+e5la1Bhe79B8/0uwDg1v5HFAOgxikMvxPN7jeL99vAbXVR1mN+6hH4rJtXrKyKdQ8oj7T+JtFXHGFBQ",
+	"5mP2bH9hxMQPiAEyOo159nE3u/Hn2zOeUQtDfKG0FB4XLPryEgJl2+wZYn7tTWuzLPdCKQWMkbFH9+8T",
+	"je3xe3tTMx+N2+/MTINlcUdHI3Tv3f8DjnsdVGSiPPTvNW3fFAFFpR+h1ii2h4XNCnrwTE3CZcDp7SBX",
+	"UQj0mfIB+GM2nUM2vFB41ZHDG0VEysLTBrtaZYzihzcyiv8W/IyfvU/vV2Zpv6IT6LZ9PLhVE1lnRMwT",
+	"h7ocBkiEoBr0MHL4hNEq0K73kebibq4Rbr/N80RYNGzbrhq/v/YTcTcx+84nJlPGWP6uBrDYiWmy0Imv",
+	"jUVi87QCzyrtOABa4Ftdn0TqJqHTtx4TkNjxBwS7JeJNZZld0ZE7U1PpLU8+rK2hYv0BSggF0FuIcVvH",
+	"gceUOVy+xbn9ebfykYvGnNVMNBmthfysycRR3wPBGi0QIQRTi0RSxnITZwz3OFzYcMo6eH0Dfhc8MvEh",
+	"dXa5WJjGpcO7wcLmzWw+34LoNlmuDZILkP7NXSaxrZsYyrCVU2XdG2U5lf7moyJ9PbOD5nJbemHU2Unb",
+	"wkC9EIc2oHSNuRyNN02Y0Fr6ZhuqxG6aJOhWy4YBAt30YlO6uWzXgQcbiaa5tNCg0BM4YHa+v61Ty9AX",
+	"K6eb4DPo1cQAVOCCFD0ccTfSaK38MJINGvWG+eYUoU9pW/6+VNabmdujDDh/GXEtYAN6F7t/Nl/A3rTx",
+	"dvcHo/nEavBDRgFvabjU/DvZ0UQA0TAgtiHczL2+hmPma+MwSCQ+1kYyevzVwwePHj7aWqAn4mXFfJ/H",
+	"jx49eLQ1P6m/gpoHNl/fQi4TsbRePKg6T3iNJ0THbDfw9cN1/R1ry9+QsaPAWybQqL2O+hv7zt+QmFDV",
+	"VTgoNxh40trqBhdlq5n+a6PHEB1hJImfpaFMlaMgHVX2FNRMc40zTqEkRwD6ks6B2j8wKXmnpNLWQLYt",
+	"0o71LP9qrEMrAEhs7Xy08iw10Rw9evjgsJ2Y94DBugYD3a1XLUjn0EqxzPjJ4wMp6Ek2AZ31MeSVLYSB",
+	"HNpBropaHnMp3tgp4BIsPsEzcGHbizZ6TcLu4KlMu8dQNBd+SlMCzJXueG02Hbe/sq9jLSqAq/htSEsB",
+	"s5dfihTdgeZYpPBIUY2OZCKXzmzlkrGYIK+tX4s+Usgc9jyi7443dgK9u74eHpYoXHCtaJpwrOG6y7Z9",
+	"c1jYtfK1NFqGM84vVpqvniUtuM0Jsdpf6XjiPT415KddKFliMK+PfaEUaSrKSHUTLMOcVlaUFWRslkLO",
+	"EX2T47A7Z0gu5LQnR1s6tHi12vWX8z7aBSh3njzps2i/C7l8kpz8A+MbzxuzXOSiR2RzrqwjXNYdjhoM",
+	"+y/QZu7E8axut7dcR3kkr7XVpQpS5hwF8OtE3YWd5C7Desa55gmTwDKfKThSuejm+EMfm+VHPFnave2j",
+	"9a1uGlJSk2IHwAp/NsBhTKh1u0BW3Jx7XQtfPId/1+VtfPJiuGvlg0kQS4dyvsHMWv1LFa0Z3yEn3BVC",
+	"tlenSaHtugx+PDSGeBiAb2TXOBSaAkb0DqDGW5C4W+1l4xO5Vm7m6ls21oTAcniO8vC9dMUVDmppXU+C",
+	"/nVrpvWL/qbug1mTOikRL0wTqptQWUO4yYp3lbqCjOBGydKSLctheS+ulUeeILoKeeMsvphU4EMl0X+2",
+	"6NsrYIOkM1yfrzTizLgLXzTNGu7PtzgWl9X00o6hYBaGlMspX7+I28Q9pqXtsM+51EAS7dJ4hiMppBah",
+	"PDRl3FVNq2Ye9Ya9YO/YSag4WNm0Hgze9GGKY8Ym9j7BMXsIJX7XQT/G3yweYEY9wrHDHV1RSgIeDF43",
+	"3LCwaHE/0kgP2rPRODHRjEc8cJIw/DqNxiO/EXDCoO2B8R5AVv/w/cCH10lf8PlJ6A9/bfUJ37yK/cLH",
+	"Y+qbCbYvxXV4NdvO+egv+drx77xZUg/rjp1d4JmhleOpR2bu8o+pWcJJHtTKU/8svNcouFgmG+9XIF28",
+	"XPnpDmIW/owuasK48KJh8PhJLZRs6ko1AbQuIjPsgC2lZDmhum0RVXL9akges3m/2caahvB7JWsOS9u2",
+	"ls/40Q9wVMAV0xNWg/YQ2xf36JR1FMBlx0KrqyiMCggitsJwRc758Nqvy1o9hxZz1PKrZxvMK2shpoWi",
+	"bvNDsaomlCJ6KMkuZxa+59R84fPLJeLeIUxd4IIoYANqnipb63Zb8JK9SQXs8+q3f+GRCfF44BxkjL/K",
+	"chJt3vLVZKEJvyVju6j0YumsWKiGAeYG2ryuk6BA7wyqtwv8QL2DtrwU8+LNq2/FtJbLXR2e4KvNPUd/",
+	"Wag+8FO71GdyBpealxYecyxwrT/Wn9OAQnotp8prcIbCXZiVp6jR0inE0aEywGIFJBzRXRayiYsRH8b3",
+	"4RqmYgRAFh8tO4K84J7zRW7W5pa5RRyHqyxJoPDkkdxMTL1ZgTLebT1iZXJikDtRfRZAUMWcIeQQDLLG",
+	"dXHAg9UovIigYA6JEkXYg6phnDSuGKbmi9oXLu5Es5kyYyt5QbaPSl/iPq4Wiuv6HQkZWmOKgAQYsQDu",
+	"VGKuqHnn424rffmFFQV0UfRgrDdq6iZlZRdwyDNprssk/75Z6lA/X4UyHJ4h5lOyNqqkSSQUNkoluSCY",
+	"fm+7dnnNeKdv/356Kh4lJdaORPHUaKe0uwfJAxAFnhRaugeFluA71q7uPceCa/de+oJrY1Gw9+zeC+SF",
+	"917qspqSpoCl2t5wHbZ7WEIu3YhIotm6XMU+tH4A/zksBGPjBP6wJzJL+HdzEn2Hi57yEqm/sNUfHGDo",
+	"Db2H8Ie0E29NHzAAfi/bJ9DiZsQ8eCL7ap8yHjNQOtPQRivWp5A9BOqyqc6BIxqPAiWPxqPanGOIiR4a",
+	"Qx45ywm1Fr94k7Qbv/3GnLc+f4d9sVtz0rWTtQuMJEvPsBoB+FNqQbQ0wG/Zl1rckt3XDVb4S8kpvRHK",
+	"yQMC+gpMa7I82depWRTjNV9oXE0+qe9GAkoCyJlVaSYxrmKACdi/FFx+GR5nrvhyvVKNonIP5bjF4kwD",
+	"MaXnwysudJSEHOuTpa8SHW92XD7Kibi6EchCX+zJS5LhWmW9ooRAbw2cY2/MB/eRVGArc2LZIHwCa7f1",
+	"gLKPKsPxHtBso2Z5G/q3rRoKSA0+9SSNKGyIxLURjTFzj/BZNTuNwVwNAzbviXwZx+yYkASDbcbp5Yh/",
+	"3D1FfZzgWVRS14kXcWzTUjzPv/37fzNPCml2bdKqYsFHyEbq3ByPWlEkafTIg9ziRe3zRsgeIYpg7Re8",
+	"OwdpLGHRhnn2pYsxjNS976xvI3zw29pMPS7JpiHiIj01hOI2NfVyrvtZe6WB9zZyijwJpd2Dvb4iIRsB",
+	"qeO2ByUUBofmmyn3tqn9efTTbF7OKQdK8PN9a3gbqdLQzk3iWSKx9MquBE3bvfZBKiYEVZLoxEtnvUpS",
+	"qoXSpRfK47J7TRD14nWBM7lHRkeY+Lr3RqZ1mBNlPK8xRUMCh1SsQy5VFu3H90AOS+UuuagYvnIHIetF",
+	"Y+bHr1+OxuHTC2yAx5pUd87JDHnBk8RCeiIx/6DSVZ7lxViXdaSE+hLUGOfHWKUHxJHxCLnpPtLxOfVJ",
+	"zlWw8P74C0vXo/Is6Y5K8/zixefRhXH3//gLQe9U5Yf4ZJSAP7z1VqcRbB2aKdgqMjp5/s3zp6fCvz8W",
+	"qZlMHJ+gVkp3/D9HVmlrGnv/D/8ciR/++vzN8/bTAPv9QInD/YxWd6t266xNdxOKVkssa2GWnqmV0WUi",
+	"NoEgToFFkIa1YEStfZ/xhd1xFWSOWhhTsjZ6i5ZWCZCPjHXiwf/TKsG1J0JSv0RDOFgVCL0S3FgoI+bg",
+	"1jb6SDdLpBhtaKPa2CshkkXeE4ynd0Tuwzyx9vrRpC4r0IJh2MV1pga1S9QV/YYpX+fKodOaEKalKJK5",
+	"0S4X0DWk1ezHvHNvTqHSi1DqpFgzNrH9Bv1tV5VVAhXanlphd23l32wuafrAu3tiYxeIZXX4ld+csSir",
+	"88pFpM7k6i8m9/aOqJI8+FXPFDoIOEDAw0gwRO2toUnsYHvtmqfB/hUsbKLSVjUO48vp3RDIhvAqBNnh",
+	"zUy70yN7fCNNIjluIJSsXbhj7avq2mIqVZiFtCRUl0bZI0rn4WZoGKCPmLlKqRizV2l2mq/lVIdl8DO/",
+	"35zzt/aYDxOhrGUnlJ3KRb4+RjfW7+d6G3aHF6Lg39NsHdUC+Q9hq7toe0X/H4t5yV1NxtixKH42ANlQ",
+	"+NsJ/vaB4myF43kV4k+S6eLPDEVgrGLDBIlLUcASBX5TiOmFMVbZGPgWWeIXll5LwuVlHJhbd1fwumLi",
+	"DTo7xVmlZbMKK+/BXGBvLtR7WappNZd16puaXKj3RSsc85eos/hFGB2NFsv54iAJUDka/fLPERDZP0dH",
+	"4vBg79EHDlbBGF4WFPzlfTD60Ln8B17567f69ZjhNbSwPBcZQqgJVcZkpWR5SWH/8RdcvtERLt7btYlu",
+	"CUzvmloCuPwGYy0bCtoNBlAVyGPGogScRWOaTEd2J79uXM1bweNqsa2dcNXWIiKu+nWr06aSdWfLBknI",
+	"b8ejEOv/6Lbo/Zal2GudnkTe5aSgwzRN6WB/c+37D8m6JG0ctNvY2kSlc9n9b5baRoNn8ClNTVOmcUaM",
+	"ZVRZgQU8qHDOMNtOnzix1K6q+wrilCSySicWqqlMOYaYMcJvQWlIK1WShjhVxdCx7MJ8gIghKzxzwODi",
+	"YXrswDfAjUIBmxqvefFQ/K16AhcLn1dh5QqBteEE4eMsz2Vs7J+Y+Ww88tPc6Sx5e0DmMHl+esvs8Jo8",
+	"LbUH0qoFM25oPVmDjYSzNaO4g+NflzEQaJf7IVJptkTb9b0C61CyrHQ7D+430LgeIppzbjQHwwees85v",
+	"GvCjLRGGEBkOQwhWTmAqvUpG4i/awDQU84wdslc35U2fyFo9hbeXi61IUTljlOEY+qTWCkXvU9iSd7IJ",
+	"CoXiOtIwGaSHNI7hCpUT4BoRw1ecGtGohZLOI5wo6o9MadBO5bxrr3IXoqClZAUbv0I0BjX3yc82tpQm",
+	"cZ4tVwjpgoPPRE9gs3l+XvAkJ9IVvjkra7UnTtLC2evhrXjt+HWTjmgBuexC7hhSCFG8E4zXzY/RKymW",
+	"vSfpVrQO5Zas2DaayP4NShq7nnruFAhDOgyNdX3hZMNkQHqNU1qigkQaEPp7OcCm+CP9eP+742+f3y/2",
+	"BAW8JIG+Yx+VE52jnMpHpbQQjWmKsS5opKOxEap9h+KSEFIko1DJFVf+4y/zh83nvY+Pz5N8gb7Emfm6",
+	"B5P82bAulRazujq/cOyyTAlur8dT2kcOscs1Msg3lVZz7mtqoRpbWae02zKupZ5hpUxVToZhsIEdi6C7",
+	"kP2hdlJKJ2MNlZSFkfUBa+cTl1vLIMb6kJRTcvcxdGHpxpEGkr3JXh+qyeZyU0XL3Uqy9ZX4eqV9BAqG",
+	"hDq1wNOnAWH7yvsCKXFQG1zt1lKtR47Cm4Q3Q56w9ZLOm0QplqJ4hmHYPavzTjVPYVlm1TQLjIT+qQxO",
+	"grsIOUXxdXJ4mQgr5FOrVFLWLH3eeQBSc8aHB54p5HSu9kozl5W2RU8ZRH2umkVT5QownPz1+N7ho8dA",
+	"vdlRtu1J2fYra5cqL9T7WiItJRux/Y6srYV67+Aqy4MdyXnfGX323QmxYbyLX75OSgXF2kfpHLwZd2Z2",
+	"hLaF3KZJo7S6kvWGbARfaEkjHnWDgbjtzQtFBf2K+N0mE7JY6lpZ29nNUJWSS2CEdwcLE73nUxs3QWll",
+	"uOoGr0TRadg7VtWzia3OdV8SQgK3G+nj6Xf/lYV9HASAEEguNh5I1FNVazLpYrRH3D46a/7nDbzhxvl5",
+	"ay3eIIzgRLnlYn1A22sStrL90SzezuZHuM28DIuWn8lCWguI+lvqviyr2t2rWml6/t61fMdie8K3l3ea",
+	"KF3ilTh8lZ/zG1sXN9bdXZta2m929TmIdUOc5i+fYPGN3kSSDbIT14ROPODD61AS+ko+N2hYQQwIFVOe",
+	"VfrA4B3yOBi4devJrPSlx7W9aSmNtUHtkOjhkiSEdkqHaRL9B6x3Xpr3JlOEzQaDCWwROrY/fsWLNIEj",
+	"LH2SreHLW/RDDMNGvIAZZ+tGSFaHNkf2Z36nkKNfdqCcvnrFcfrZmw9TivO/eZfuJt4M2snUaBAF24QR",
+	"HJ1//AXa+VDkuaXrLXoAv3hR0LuvrQftbAdtNQorg0/V0CrF2f0Pj4VVSZagb+tvIz7vhOKdrn2xpqzg",
+	"ZrDSl92ahBhStgeWjr2iL1xu7NPTC+iBfdZJ2/m0ERz1emgYMXxydqW8kJxbL787ef7mVLz87vSV8GFe",
+	"4k9kqxqjj+vP4h/H33z//ET8KQkYGwsmwj+PuKr/aGGsO28UYHvHSveHX1KpewSOul+Z9Eb2L/xcZ3zE",
+	"Ww5zPrDl2CZpwrcXjHLNC6TnMsiXPAmdbAma8JQN/25CDu33x5jL5OsNQJ59B8MXVemqyD67dvABJR6/",
+	"SwEtV7l6wJL6KwmfHvuhbZqPvQ2G48tiXZvp5EwPdOK4KmMGsQN/jmbzJMKHEvMA0C2xVjHmw1TWdbSF",
+	"wokh5H1/O1wsz3rLs0zNfC6zaHghY2LmAw8qb96Q0fYoXegCgyOdWCkn5BRKddWqPG+b17Tx1j80kczM",
+	"shVHm5gB/bgmeQisODmO1aRPc0R/Yef2QI/SlrgOWnUvu6HZUJZJcNmiURRdVtCTRTQXZBe8ltZNrFJ6",
+	"o6EC6WCtpit3wX6PKu4urDaa4rDsMHo1wrJfXWDINg7W6LrSagfDRJYxI/SAeqfqEAdKXoAgzl5VdQnu",
+	"JPy9sJVTdo+GPuEcW/STjRmiG6DxbC0Rj2WTeSRvBo7HJS7dF9bTWbZBWoZN6q50fhPQHOyhQ9fK5pIB",
+	"FGU5eh73CY5mMjaQAdE2zeGqa1Vx1sU+Wq3tfMqpN/RkeCd/YE7oSHCOn7tQenBCVaC4DQRLTwnZNJBP",
+	"ioUzaDPM9DLhQsMJz3pM+23Tj6jdw3Cd/G2CT/t+2tNsrWQfb38TNqgnXwC5JYGVIAAXfw0Tbp9j5CXh",
+	"jQqDUGoITcQQQxvCOTG4gzzYJReX6QR41KrpiYLHOG0Tu/kCCzZZJ/CdWLeJvbMYPFzLZt5xjRDxapU9",
+	"VNjUBAEGsxiBxbSpXDWlvGrWoDHzuNDGVdOe5GIkoYmZzazqmRvPBx8U80ovbXt9W1eCOPV7AKvRSG0R",
+	"UMRoUZsr1fiw5xvngT7LBMtzOZyBzVPiwbZExtgubg6/FY85ERVn8g7suuL8934ucqbclYKjf2X46CMe",
+	"FWm88sy8U+LB+PH+vs/RlpY+DxzAzx5leYtAAjdfjzyC0+4TSHYYxd2LH5xqmbczNUafT5Cyt1xWZTVj",
+	"FR/FDzwHtAJzSDvZHrgSNj2OyG9EuhSRMDsnoHNS22PvY6KhcklneddYoS8PxPdMZQXlyiNwGlAhMy0/",
+	"Cws1Kqx4sO83YywK9FXogi9ndaWavGxHcSzFmbqoEFqNWuZ9ZirzuJFw5q5k5djLN6veKV76Fh4BFlKg",
+	"BkfjEc0JvsERDa1GWTn16m8jWrgnvi1cRd8e/sJt8gqfGifrXqwd+A2WTiKiLFqory6kUx5lxIdlEKBS",
+	"DuGExpFF0+LZZX+rzrVpsgn7ypcZCdXVHDnUynHI05YIg+NPIF5awSGb3mSwO0D+RCbgPt2AC9lSpHdg",
+	"RhsYUPJjYS7prmOyujMeZKyKkSIeegF0LX8lXoNFMcFuB6TfTOdx23OcpY9H3IIy7z5Z4MwgagbpdZOP",
+	"L6NIJYoo0v+Y9RI6OkSFG4BiVLPZ58c4IJhBuB4MxH37RPAx9Ii5U8RWKbDSBp94j4HbFzvojXsCVRFD",
+	"nfFIGY3satEfjuQCz9tGFswdN9dV6OxRsnShqyztOrXIgfaDKTZ75S3Pz6l25Kx63yMKJ8ajtV+TxPqM",
+	"RnIhFwulLXGnymJID8VrXqyuXba3I98rXdpCzJVMAc38TWmdWbS7XysHa/GL0iJWmF16n38ml5ydjf2+",
+	"RkFVxF1IESzVtOorCmEdr5sfDdYYjIilE+/kahQ6L0ecgJGWdyeagD8MXP6j8QgR0EehJExohO0SCQ8s",
+	"VV0BdGpmnh3CpJGmBYc3wSO064zcCE6jxHLp5bYzRVXVSwbNuh2I7J2xr8cJ6rUzIRP7MaVODIG63hml",
+	"OqJuDa3K8+sjWAeK7YGyJhTvjvcJRzU6evjgkGJky8peTvjLrx4/pC85lBgJ1mdSQRcYfh5U+YPx6Fwu",
+	"LK5oLZMfsB2MxyXBZ/RgvxyFz5OQuXT46GsqsQq/0CqPDv7yZBS/8CM72P/ywZcPD746fJhEWfp+2KHm",
+	"g2QIQ3V0NDrcP3x87+Dw3uHj0/0vjx59ffTo6//xCR1Ho+gT2yeXGJzKuuy8+uh0/6uj/f2j/f3/wRWX",
+	"VEXgMIYjMGQGm7tGlLeQxcTjuWwiJNxxO27nEsVWhloekj3N90biDzzne8ZSKbA0aZ5HLELxksApz5SQ",
+	"YqauvPgJgut68O1Sg6quuY45UqEv8RJzdKGvL6w43Bc1l2DgFAjThCoJf7JKieJcuckStrz4c7s+eWVF",
+	"CUXUTSOapSagtbqMSMMDl+t2QoA6FW942mRvIzgWdFnfRNIMx7I34XRbz8NjLdpHvdvhfqczL7wOXHFi",
+	"G+tVj66EmTml05aD5X1eWZuIrkgJjYJ0g/ilzwmSgk6quJBlmh00H/dB5A0ceIvN3fKiBHaZr0fbZp3r",
+	"fZPUFrBNhvfpr7dspykTvq0+k0yJAY/3x8cxn18TxHPnMLsXgyJ6N2BiYtNf2Mg7864qvlTuaJxb8aa5",
+	"5esgTvvrLmPjqeWqVTUyqHWhYvYw11QtV/0KLMLBktJkkRPAiJJJXYPppnJdCCjsh0rzm+KXSRwnzQ5D",
+	"1xIMedpRq5JmyLhDrMwjgMS0RwUx6j0YXTvhoZI8GMG64ucX1BZ98b0HBUATpM0beAvQBheqLFqXPGKz",
+	"cCENT24kEO2JYqEwFrI4alMePu19qmdKaY9OKlbK7QGCinwnK0w9wVeT45Z2gr5YTBiCR7zXolFeGEkX",
+	"MMpo4xHPYzQe8fhQdw1d7rS0b5J26ZuT0Dp9fh368Gud9LQxLPV1Y87gsYDi4OMEIx0lBaapVmiCSW6a",
+	"wLa6YalsOweZ6wb4D+yV9SJKvM6SS2b9Hlu7ZFIYcXbsJllV/pmWcNK+lSPXYjGjXzO6lcBGbOkmUUZp",
+	"qaWcValoGQGKKI7ShPH4wMc16OwOAo3sUYn2Dh/9jy9lFzFpgo73ZaK8j9Tq/+7/zw8HVy9/MqtvTx4e",
+	"zP7+X/+VYNR4JZozn0mwOHiQAa+5jzgtH8Yfr9LXr2j/GC7g90mWr/B7OPLAGy3DXGHa5GW1YIQ8Oxi3",
+	"99euQ2Zs1V9RtPA/M6kz0J3BGOxKL2PSfGUDur14/p68TgyGz7E6N9mLX6da2idphwqs9VYMUusLte6a",
+	"6/IyCMCWU1evBAWJrSh7OkRXIuYBf2JFbyEtPjpHPb2RVwmAe5GrLotVBib5IOHhZDON1QkmpXQyh7Ux",
+	"uHzp8G75IEwUFkCY9AeAvNTRod5C+y0gkCnHQQLxPjz8+uHXj788/HprAXEPhEZtTSpfc2F9OAddsTjB",
+	"Wfv+9MW9r4RT710LgPpgY++7+O2o8sOk5xQMb2lreYCXmuE6DGYmyZpyV0GbgGpvYFmjVPbBaVxQTp1P",
+	"0OommUObz2jGc5s33bxgsxxOCypTTFkxMOHmwo+N1N7pXVn0AArpWlimwegD2VJRC0IIwBXZR/OJ6v0X",
+	"3jXRNq4jCN5ulcdW4jKfjzxsMSdQ98kPvdtT0Bt9V+2Y4HDbXQ/S61GZ3Rj0d1GdX1DMAzxDDICccmMh",
+	"xWLZAKE0opRzCtN5p7yOTFC+g4dil3O128q0wsJB3gnLVNkU9SiBFyLC9aHDiQzDdm+jI9l728VpeA9l",
+	"WoTP9bovofOgiZNK5UVsUMgVUE2vYXRPxJADrjvDS4xsPp61FjAMOP2dSdofuLw0/mw6BLgMEOPHrtu4",
+	"fAlhmFNryuN0zjRiKaDW5HKxJ55zIUHPVGAJcNXAAmn0uWowkX+1PUfOxwfE4a8Rbb8A89owwMN25YW2",
+	"OAl18hfzcMVFvjvPA3KsAXDgdT6QJ87l+4Gtzis96MkcdhqNiNqgPmk+G9YWzv2OmFrH2keOYWPMJixa",
+	"I1PYm9QLyvAKABT0YShs1RtuN0BhxSgtxhE3V4E686LUBqnpw+Y1KbuIp0Sto6Ovv/56bQbhx03AQG3X",
+	"yXVqkPtu+rczIt20sHDpDEwQqukr9AB7PIEfs4aK4IDFwwDoroHaD75iYj483HvE1Hp4gMChhG7Z1xRc",
+	"/hievd+CpGMKYyTK1svBEby23q0Z5XNtALaKgYyzPGDDUTUNy6g5TQmDI/FHug041QB1cq6RgxGgoCO9",
+	"AsItaKkLdvMqyyGHEQE2UycuoD2sTy0G7HIWTxjE2Ic17oZimDLZHEYBufMy981MFGEj8eK1yh3FlI12",
+	"qGWISfNmpYD6Q9lhr6VFF4lEEG9X1QXcj+fKo51Zt0MqTB5nde1ywHW6xhURSDlbHDSZZLpH2vjKCiyb",
+	"Y1rmQJrsI0fcA/yt4LVk4qN9sMgOYLq20ud1jHewGNiKSUdrEv4mWsGifcxkMrSyAWoyZJEwrCRjjQX6",
+	"SOOTCTsSKIpr1/ZhyW9Hr1UZ8NrB+8zegbyrzxpP460A4ilWO+HgeDaC3lqZeCJsP/Nxiw8GrhHpM92Q",
+	"DXfGesp8XzxSLsKoFUfUCg1aY9u98RTrdWydCY6s0wtS2WFN6fgyaGLhwaXQQNX6ifEUi80OlhaAId5l",
+	"/mMOyvV9Pqr8FUbAtIR7vqeDQilK760MEBYHhxcU3f5gH/D54a/9olMtpVtQ8ssyn/CVBhWsr6vnv5kB",
+	"cuIRKUnVv9JaAo/29799UuzhqDpRB2vjOvjLk/zANlXfePywW3xjLIoJQz3cu169jQTV4N7bXw7Gjx9+",
+	"+GPez34zN7hwF41ZngOhUVP3i7Zvfn2NsJjogKQif0S2oSDgOHIF8E+ScWzJps9ktnPWbl8pd12pzXn4",
+	"FbrJ6kqrcXCUYdA/BgjjWkbdcS4vPfElg8adJ5QsDPe1SQgSNgmP24XSpSopXSPJ/26UWzbajhPOwEhK",
+	"bHegcZCenL9VaAc2Qb6KVuK0IKOFS+P4sNzKhWxU2ZqaWDSqL1Rdm0ltprLOL31vbPnODo+wdvkZgqPP",
+	"Wl6zUmkOaUkmwT5/wTHYNhRdwEvJF3UCpBcPejyA7CNdjiN0ZU3AZOTriLSZvcnS03djH3PS2CbLYqY2",
+	"r2ttYJ8e186WyM3nFO+vTBgIxWWSoUkGgenqwtQBrHFPFGzri4Vj+AuvrbB112g4HVr70ISO0k4AsPo8",
+	"KGkUuDn65+hR+fDg4f6hPJs+PDuUXz4++/rLg6/Lrw/+ORqNR9xXiMCdVDoJdaavzNIl3/He0t4dHO7H",
+	"lEmgYX/8YzvJd7EhWOKfmHvtp2C9B4+Sjz627vGjRw8epzi8+JR1pgGvToiCfvjVoy8fI95iSl4P9vf5",
+	"2m2N/FGMrQ7N+i+oYVBwY7x1u7PDg4dfPvzqweOHX/HP7T6hIRKGR0c/xsp0coqiq8+74DIXo/3ReGSn",
+	"BqkqQvwtfczDb3pf4E6YzJZ1PToa/ctoNRrTP0e5UjyBxNetqTaIACQyYR1ZuoNsiIjqQClXzgZs33Uu",
+	"fkfYhx9aZ26j+oZs5XvvMlmj4CERpz1Brb2A1ju04Q9JX2xsmwpuMyS3e31cawr+eObLa3p3U4ThZrNA",
+	"imwiPIOnonzkxAxkCJRHa5CWJED5KuQHIEbDbNbR6bfjAfdF/XY4S+YJ5jNDKO8EH/2QcKIdqDU510Pe",
+	"gzimF/D0B3/+N0bx+0W+VGqBX/wruJBwkROE4kFwKd2z1TkmObrrLnb7VOTOwNgzONqDdI3Gkbf55Y5s",
+	"IhIrM6V+GeQ2gvaopRsE7aXUszH7FjintOSVAvYZ8g7G7IirWri7lN5iMjJUEr3K8ij/MjBA9e84kNeq",
+	"+Y7eDp+f+mbitNj+0g1ExLkABXbZT9CDkpl0RLdNsklHFGkLEl2hYe3G3HpnPPWCuj9SrWCSIOV8uU1R",
+	"2XyrhKIlZhbBpnBdWP+8jd7jfZQPAaO7Wi1VOY653jCGUtVy1UqeCYaVQzaWzOV7X1vj8cM+o87ma6ml",
+	"9KTqJxklrjv1vNXmAZyTB4fkc5tKq7K1U4t7xZhKm6BS4f10+OT1TDry3r/e/khGnXtvfzkcPzjI23TW",
+	"7qke8AmszoCXJXu765oi2IlcxsJbYuuVH/7ZsrEuYyAbgzdz0GZe54q89evu1F9qKHwgjUwTrAGlsbQQ",
+	"PhHLJKG9BNlkrN7g8aySWR8+epS7FzeZsGjYORNWeu/nQrtYRhpzCOZSe8ioeNzwelwvDMf4LaQ6Lx1K",
+	"To1Cy7HPokCBbCapaof2oHSc+bgnoHuvXXP5JgQL5OcoLdLnQyIBmaVjHwH1znWvcdy+pl/il2ohjGfy",
+	"WSe5KvRPVo61+rom6+VCTi+xFC90kND3QKE40QaH9+XMNXrq3CW3gvMFRJqMJCn/w+9izitI3xi+OTgb",
+	"saXx9vd+vSVvq869rV9rkaMGvh5jwceDUddJ6LiQ1iu8g3voq430pguCMiYa98GwRk+VkDUclPMLoQDW",
+	"gc4SlSmfmsVqxzH0KYgUb0/HrGgJ0oXniZ2hCsj8Gdh7KqsMeXyzMosQJJxV5cyVbEpRJDJJgcjlcyXt",
+	"slFlJ0dcnps9sbbs1Bou99AZdcWPXeNV2vpPovt09Z5APd11WdvU9iHsnJpxZJEpC0sR2MJJ6Fczwk3a",
+	"q2lIAfcyiX7IUmwKeNbJmIZTZDHez2jFdbFFAddsMU4lePoA4cnFHFueBAmg8MImvMXALC20NNYCYSgT",
+	"GgVOFboeqK/4SR/b/6G2/BfPGrN45Zv0X77hpmHNwG37l0ZmI/Sm3gvlB8pSWiSBs54BsnO8JUUhXsFN",
+	"4sY9As5ay32ZqacsG+F1h/Vbxr5s3jgITgS5XtdRhEwqJ31h2/6n46ffMMI9uHyhXtSenNYTbebBuOfX",
+	"Ctoe+VmPR7KuJ9xDq4oEvjh8EXuCJpKsL8xtuqgWfDna4fESvn5jf3XHNvIwzHAsJPfpLWS8vLxgGPxH",
+	"rxrQ0ed4J8znRuPCYnF4G7E8Yoay9mVCWu3CMVL17NYiMpjEO/U98twlnJQbe6hiU58uTNtWlLJzXIoW",
+	"OhneaiFLxjRJlFYbQ/cGnjVYum/UO1Wvb0K4iweE6ZZKLbZhwSHiN1L79KKqy0b1JMbXfjjrOxarv1aW",
+	"2suHgPRWw3xuXTXHeO9GOpWqv5JyWc8U+Grb7Q+Yf7/Al64AnkmW5LrSVR+Mt7/vYVw7ldrcNKNe6eYs",
+	"G5AUe2ljLjgTEuOwfXJSb0n2W99VFB9obZYYDQPDTss9b9jsDsXjY0mqINPlloqY8RTcDi/CpnbwlQ+3",
+	"/CYBh2sD/ZTCZHeFGOuvq4ZTPlWW9bUuYjkY4HoCdKS2V0zOg6Z0jMEex/hWbk6lWigoKJFLHX4ds3U4",
+	"QJdDnRj/gYwjvppzwBNEE58oeBocyKC0wAiDHii7JrfHLzhQcJbKCRyYTbqsFtxL6wyLKwzQZIzBPeHn",
+	"ge9T8Rw61NRKAdLZVVWqCX1rC7637qCw2HgE9qILLvy1ebp0KQ6fLyODKI5/vduSaJ5II0Vm6byhy2XX",
+	"ki9yNkv9Cz2VYc+XjdpYu2rQHb92HeNvIb2Sbx6s3gCkni1Ldcl4z6k/aSKvcHm1mczlTwbh/xlHDpVB",
+	"/8HCHeh/ILceVhkIOMD8JTwHbhm7nCPzP1vaVYK+yoq4DVphOUHDbvoFPg1fJNVdJwwuuqiX55WeLPWF",
+	"AkvNChXvuWlWE7CF5opHvh3vgLd6LJLPXjrF4giw0M/1OeiMO0SYHkNsE8ogXCi11WYC26KpZoN4+Qxz",
+	"IHGWVA5og793U3WVQJtU97iNlsQzogRFu1BTWGW4/Y3eAGeVlofwJOTrQoxijDqMylXTPPRrT0JEpxhJ",
+	"QKgh5lIqR3OBJxj1arguuEH6CYuEzwhEge+IUcP1VRwwTb1MstppuIhHp3QZknEW0lfwsClmxW2ot2FW",
+	"8NiAqoGM+O13Nx6PcQjz91xsA/e0fexzo1A7zfloh9S52E0ypCHmJIthlvRYzOts5UeaaDADNZWBhnU8",
+	"qc5cv58bm0u98hqtPBttne3+cjQSXGhpMiDtXC7vLwFehQsHaUku5BSZz5f7Xz1+/PXj/QdfsUmKGvHw",
+	"th6q4vF4xGCiHDFIt9/IeW9fGm7wYfzLKAM4GxsIr1sf795OMHmbPNwazD79X7AZ+vAG/Djpjok/07p7",
+	"rGpVknCTKtdf+2b9LJrpBQRB983E9+6hclvdhzl1P4fuOew29v+o039cBrjCR0ePHjz+6sv9rw8O9z/4",
+	"G7q9i/u5zTvc//rLg0eHO+1cfuVDYOYuy87BEhsn/jCdNfCXclmrJpk5z+HDBrjhD29j2NPRj2sPHKI5",
+	"u0cT7gRehOw5un1Y8hvEFCEe6Ps+zIqdQwhlo9AxjebSK/Qye98zZ0z5+i/OiqW3ulwTcs7zJz/KPMtR",
+	"DamV3fxpKnX9Y/QKgJowGo8WquGCUvQVCrwsPYxK9e7+H3/xF++H+3/wW974E4D4aR8y6EKzvHUqmPTB",
+	"KFUb67h0F5iMcIxjcbZ066Z58V9CLp0pONoXc2EsL6tqSMXVBpug1rC+ky8HM5VaWEVpIqAXYzkdepOj",
+	"Dzj4l92hmm3eMEjCaOQJ+aTipeZv0DdUEL7DBN6ZUApHIaa1klSeS5ygwBvnrY0olJPnRQQXCyioHbPC",
+	"cOX1lmCdKWeO654Q4qdfxTNTrm5UOcSXW990QCHg8Q0+2BH55pX24S4H26S78J7vNJvP1Yl7iWfneLGo",
+	"q5z5Z8saM4PAfY4xPJTtNI6mGlpNqrSHq+xtmkav1R3ZeZEZ1nMSyulvWmzG5/wOn+3gcV6TS7X7T5rc",
+	"zK6e4iLd1Bga27tutGs7SCq295pUgw1E8zpbs0JpQDHdYqbvQpRKpL/opLPiT8QQmcHUxZ/z1vvbW63P",
+	"xo1F68NVS930Ymcv1TjsUR+FBuCxtd3tq9CPlu7t1mh43T+c6/wfsq5KmU8lvaNkluE7M5NVlrBf6ncw",
+	"7ATLLAHKvikgPXS6bNQkhjZsIvC4fsdTn03ILfQBl0inrIMqDf65VlDgWBAKO/suEme39N50XcZau1TT",
+	"Sg+XTuOAX1D3NzBme4hEj/CYS74gg/v/PXn1nTjBIWy08mV8A9bmSOAfd0cAZC6dXFV1rkjgsU8KJlkc",
+	"nkJphkmyaoXVrbNP2oZtnmAlbP9axVCWTfsMAs4rxEbchC5ymkIy3ByrOliYeZodElk7XJ3FTmIseN8D",
+	"D9jMu46nefTbVpkvdMKGjQo4twXEVHUDtSiIjF1ZseR4Qeh98QvSDyJSsShIrC3I2+RB03XJWpqPf/dm",
+	"XuibjDHcYCgIODCqK67BM2oq+SJtNH79kptvLaDnBTcqiLXBq7NjcaveZPhGSZvf6FUX65Q3OhTawVsq",
+	"fWhvo1F787UqXUxjTzPbo0MGx7mZam8j8Sq2doPkq9iIz1RqD+nmV+Lmm+I0wSKHJygY73VjnDlbzjwv",
+	"FJCwC5Ho8FhlQxrHTSSMvLE/lI+E0DM9hg/zpXVC/byUdVJfVYfUlk5Oy58SnJK3yd97R/fe/rI/Pjj8",
+	"8sOf/98e4JJNlw9FZWLQ9IZLaE+8AuHgqrKKHWH+cWRKjaywDU1ukhtZBHa7ztYwiS2ta1eq7hzHrfcW",
+	"AQgx+hq1jzAcREdkjSSjjF6JOfBknMcO0EGbsYNyESDJLbhFA2wf4R9gLUJxglzsDmxAs1y4TSqfjAH2",
+	"XI5DXMWSob4OOmlZjNNFAQYc2+GBzJKUm81gXdcAAe5Em3iKwCyetFjhV75G4cAgnrTAY48FdjOQ43wN",
+	"4627ZO1SzJUWBY5taAXjvN77lJr28R/wkLfkDIdf5dlxH+vMHt3N0yU4JFEc9xEU80qDHprztAv8Fa2V",
+	"X1g61XCWfCDAONS+k/bizMimbLnWcV+QUqTFq5EHdOEclqtAQ8RU5uW3Yy2OX7+EkPkvLAgP0K9V00a5",
+	"0Cv8vkt/VMd0vSfGDXJQlXnwlJRsVNPtA9a40jOz3sn3ltGQYNCwz2AiXjTmvJFzy8mTmjI5fKB5qaA2",
+	"Li4+2K2ltuM2gg8tCVZ1ZfgkjMVEB/gYkm28ADpXrkFMy8o606z2xHNMxAn2a4NQP2t50pxWjeXPKQGO",
+	"YoxINkZbjdEWXsDsUO9zEVNXF2KZTHjvn/qf+pR3DKEkGwAoQzJ3Rrx5fnKKP717gCtB9Uis338r/oTj",
+	"EM+//TviKVuRUI79c44ciOUH4rX9u0oLp5Uq0XI+bVSptKtkHd7h2opTo11jamENJMThlP5DPAdFE1g0",
+	"joUj4hyGpteci1nRUa4aqjJUvL/HH8t78BAnGs6WDXJv+CoYnNBPAA3Qe6CA3PPBdXvi5Eqen6tGfP9S",
+	"2Atz5eszoGW4clbY5XwuYbdjxAyjXZ8rZ8XD/Qd7MIV40Bhfz0NO+qdYj+/Ec9AYdcRRmDMd7Qkq+RVC",
+	"7RJ5zUfnYG94/4OYheHfuJpNYxqO3YBFBJeAKH7552hqSvXP0ZHY29sbi396kZK/+VB4YqRcTuvA4Dbu",
+	"Fv/i2Byac6B9nIVH1rZmrgjuiuceihB6gUYSsCcsw0I2cq5ggrUxl3RBLlRdKy+ExQsVqQKuDO/4uIpF",
+	"0Ug6wl21XGwDBo4WjIp4LjtKih/I2F2ICyzKBBvrUZopnPEvz08LTu9zy0ar0pcZRTsSAH9Tza9QTo1m",
+	"0xobYmmqhQtigSorDLEKycXzirZJeuaTJE53SlIV47CSuO5vyAdnK30JLK2pSsqfR+e4HbO8RkyrxeqQ",
+	"JKRG6+PYS9+0DKKALwuOso7gq+wE2xMnSpcefDbYJjEY5IIKKDSMoI7v8oLi6lQzoQ0Soaqt4lh/eKck",
+	"xxs0DE1+Z7Sido/Ef1DTCMMOI+60l9SHpwJvTLsXanoZKJYHBrsCq47Fyb1s0EayaBMzDjVA2R+Ib6sn",
+	"6Ds+eAxylKflhF1luB5RVXiEsuQ1sQ904XNSTuBKc/n+HnRcJPVxxDHVoW1oSC0aOCYPVitXKJ6lgqQs",
+	"jB0G674HD4anCrgwimAyhZ9xU/mVMYPU8WOh2AP2ehocITYSzn/fY8COe69lA7Mv2OCfOOHLqkxhfIg0",
+	"G+Xl4ZjkTUHSe+JlWhjOKjIbwUSLN8o1q3vHwKCLwAmDsB4q9s1lc6lKKsa7UoSlSwVNWh4+4sqhSBF3",
+	"3yYIeMYEuAzah0f7D0SlrVMSUXQf7j9sZ7mHuyew4Qj/aKtasT7VN2QegT9bMxZc2sJM62zDPKbeXMa+",
+	"KaM5WRgBqoGf0+Awbb8KUJB7W/eVyyQGR04eownd7Q1yWkKZrbSYwc3EfAwn9Y10sRoyQYfKsmQWuiee",
+	"ekhRuNaImfJvQfddeQgCuBeIIUrHV0OMSBvH1F+4UAHHdemiz8sp3RrWS41mCGKa2CFdOOOg5sPO4c1f",
+	"Cin+w1Hg3n8QJbNsCD9QQOJ/7P1TY7TOVGmLBhIOxjheyOmFune4t4+qVeVq+PYbL/RRFUwQALgW0d4+",
+	"PWkWSstFNToaPdjb33tA1pIL1D3uyyl6385zxUTe0Bbn8i1D/iATUL4UY5UG1JA4ilWDrnRI1CTJG0+o",
+	"lSvLMELUavQhAKlXWiiMAQUtILDHl+XoaPQX5cjP+YbTNj094hwP9/eTiljwZyK83v+JTZrRmLI9pYO6",
+	"QV1j3fKCY9+DdX+4f9DXXhjg/e+1XLoL01T/UiW99GD7Sy9Mc1aVpSKkTxYzaSFwxdPTPRqPnDxHezWN",
+	"HhRTEIFLOXUhFqwjE4+ORu8qxXkri1xgJ6r6KQIsJqGBTsUU6CGhgmtIYCYKytNaIDpKxP9KyOGknRHm",
+	"jVYJZCoc1ohRG3BR/ThqSk9T83ATOPWe7YdtXM/psmmUdnHE2vi/8fIqSyqRa1fayfdCNY1BYZrcCYqc",
+	"rYiG9N2RIKtzsU6dr5dr1Il3wxNTru6CMDnU4kPbStGpEnaXJ8OH12w6ILSJaC7is7K/nex/aIw+/2gn",
+	"C974evsbZBYuOyfxDeH/dHjngHPphbnR0dcPH3x58NXD3NlEvRp7BAZ+P81dj8x8jUc+xbxu7uwOSaHV",
+	"Tw8RkDedOASDVnGI3K/KOAMaQSoedQAIbo2hrrGJtQ26fT6xvjcfj0WsB+BtIA6st/FvwiBuRHUbOUPZ",
+	"rCbNUlM2b65q/1NQe+0aCnlAoPKoMuSiR89YNsMlGnvSpMm1x3zhu6nSEBAZM1Cc2RPfMdJ5FZR8uHwX",
+	"jXlXwRjQeqaFa1akyxegynBFA4q6Z0seKlkBvMwGmLDET9A+es+a1Zul/liXNPXGyFC/zjVNQ8gdPwza",
+	"oJxWLLCiq0/7/D3c/sZ3xr0wS909gCcX5gpsOTzb2lgvN/cctdT4C78lhMkPLMvKjY5GGhTn0YbLfMtF",
+	"QcRpqAkrZyqmAeOhPm9k+6bvV9uSwPsQTDkmqBYbTmxHbUNLe0CASWMv4/lG/S9UMPV2WcwyFMfUPquK",
+	"YFDAQHmMvPc2NAahgRGE71HdI6waaARfRqCGGaIJgjYptVBcNBE1AXwGQMRS3wkNKcDEYb4g8BFgt5RU",
+	"w7Z4LCrmGDoH7cs4S/TrrKhQrzhZLlTDNhOAgYrchPVg9FnRWqr3Dtqp0c6rNFt1ybrxTjEOXpvzQBRK",
+	"ClwzHgVDHGVzdB1l3ZxOccwm2y8s/4bwoLZTqee742+fc7keaOfnpWpWMecoBs6kbCgNMEgROB89ekCV",
+	"6TaF66+V8fFFBj0sDWOuUFRL38Ai/E8YyS1AXX0Y51lGXPr7ZNAcDXiSAFEhbebOeHZKIBmW/UorssQG",
+	"0J+0ABktYbietbfQU4XYSscKqlUjKAKQ6BYN4p8u82/x8m9QYLwwwWPHzrLrcvLBsnxkyZT118OSjz06",
+	"FtpI0KFklWMZyzNoMqVSSxERLd2LxLUINrQYkUwlPnsh0zhGx9fJw60fp4CsmsMc1pkTLdtfaHpbuFNy",
+	"xmGyyIFacD4hky9z1PGfHpZz+OjxzgznFF3b3noEraP/WFaI5QzGYXSUS9s7op83Ducz5ymtfd3KVOCp",
+	"lKnQRn4ujIHVqnNPxHfLEtC6Pr3IhORXFB1W16zepEYwwcDPsMpUOChJbYRqckJ6Dw5KNvAIHTOMrEaB",
+	"ho85ofNfRfAJaijU7oKpEtJWZRGUwraBztn7nMReUNhEK/OrAMkjQg7+ZCpEZg5szidUjrmsBtj2rUkY",
+	"WAKECNZ9RpHgGqJuiRFv4BmrZqFZdLeRyGe4xt6aK5fgPyE3Uy99YHmMNFCaHc2s8XqUe4oR7+Kd4UIz",
+	"a5XCylqt80gytna45F3ojtg49fbRDTc0sS1GG0/TVyoQ9W9GcbyRpecpRiKM14MdboUvRRXzqwdfffV4",
+	"/6sBVqF49oZpkcnzHbctA3xTjBuqiMDeMHI7TWxZlyuQpL5NxjFUtuCxBAUCV6/vCvfgrrcmVXSHgUvi",
+	"h+KRaXIjSTKWb6RVfU4yxtoeb5EzkjVNhQ1i/kBhfhF/mwapbygop0XiH1d08fyhMXUNNox+szF7fwk/",
+	"XpiWZcZ7ULsO4axrl2u6c73cJhTschQJZ03bcuyMCOp+rH7ZZi9vTF0/kdPLj+p0feOX7He362d1OdM1",
+	"R7WsiHwHxU5svF6XIZYfrvlMngjKqH0IKGOv+FN6EYOKlAGAEkeGddQwjYjqxpDHDNv1kncRU0sou7JW",
+	"0H+UmNFWJCrHcV6M790+o6nxIQ3HwkTqhqzADKpSJeAYMF5tkvFmfC64ONEluC4AbLnAYOnCrbp+U3+j",
+	"2NoRF6i9ILjG3l6ULAE9oQ0biXG1CY6m9273YDGjdk4WQU16trtWovftJ+VqJWL9nSs0q0Cca6FU0Sp3",
+	"/as4yznGvTEbt3ZAPg61bSKz36bUlgu5uw062VFkg876lTlMkglerqnUHM6fjTzwGFGe728xLielHzNv",
+	"bKnTseeD0cOtpBUGySbRyqRfAU9m8/G6NrnplGwyC8cluSXTMKtxn7ni1gE92qK2sVM5KmyfupqW17q6",
+	"B5hO1EewFi/dRlsxLm/GUkzGUvrVzFhawUHjw0sdYmgS6f/jmoYTCbY2lvH8asIIDpIs2Yaj2LqX5gjJ",
+	"tfyewnMIP/iWm8kjrI3ZpDtTXIBWuoC8thZ21+Ied6EnrsGgfcqBd5+NBfeGBlkqHxaD8G71/F/HKstm",
+	"kv5b/DTep6z/hZSUw31vZaHUjBlwF1bJKGAes8E2+XjBhvAPP4SPYrEIvfVQo59RUudTVQ0G5tgOUtev",
+	"fHeEkXog/FvMv+iSx/1f+K8PW2330l8Z/EZEjcPgps15NLw72wSqiNyQLESQmyDRKIpN70KTGyKNfPHk",
+	"gwzO39uPSZdbyPK3q84YHSZ5ZwQNrK+f032PYgwE9NTmXFRMuK8WSr98JrgCerAWe1sxOppN+Brusr6Q",
+	"u2Pq/i6pyYN69HI3DirMBlV8JEbGWCR4qhMUkh/fghrCWB0/vv3wNiWQKC8n2A64PcSdYbM7JIJR2KO3",
+	"m2hi3ONnAGg0bv7h/tfexgidkoxKtx1/DW1SehaBuLJfMtaYdsYIUyOujdIz00x9gYqOTx/lA9zBOxII",
+	"v1NXgUCGCYMPNxR9BPMdpbv/puS161Dn05D1H8nT15lHkhtKmKlsBn/a+xEmfZNt32/KF5YwbTCyxdvI",
+	"90SHnn04NA6zwI48GolponQXZxHInB/us6t74t18dScYYXG5eu7uFHK79/Lu2j3e7kzHbTP0b8WwfB1S",
+	"fsZBIikp3wr53qdnfslbHk49hXkgAKbdaBxwkcSDnYBofY2+U35dJeoKjsmz7o38Ga+TdSo/UXSHv6Ez",
+	"/SmQ+e3fEjC5XQwGDzfs5lVETvm3dvFc61LBdYu8l8IdbngqF9UEkLV6ReATRFqzCc4dAiz2CbSL6m/Q",
+	"2l1KtNxFjzgLk0ml2ZfPPiNZNuCcfWRBFkC42nLsFmHV0rDgYcqz7JVecbfuUHyl9j92tAv2SkdjAyH+",
+	"LhHnJOIWxlwgpZswr/u/VGVHGs4Ko54WN17TEZ6aB9pzQyPU8x2IoJ5uPn0J9OYSJa/wrnvfm9pwrBnp",
+	"i+GPyDoNNIbFL3Jy4UZGRxCsV9uZ3feLUn4KBHYHsYU4p1sQ/wI//F36u4n0d/1Ts8YxBypg7JxCRCN/",
+	"EoLYwHXO2jranvAbHg8gnRwMfZMJJiqXr+OgWngkYgTuelo36GhIxEOUtM/rcP6umX3KmtlNzilBOAzI",
+	"iVHaNVUbHQHOKSe9dAsJoXPdnHsjiEWThEdYpMpDLdBX/I4sLhycEbJ+Wx3HiHkiZVWKlepL5cW57RxF",
+	"CG9B8Ylh0UnhcULUH/i8A+e0G/48QW0Ofx5Wc/jTVB968ONUQnv42syc2iXQa3js2J16R2Hsz4n0tgWE",
+	"MYV+FuFfb5QkEBTcHDijKduA74bxjPvq/cI021kH8IgM6yDMZGYdpi4j61g7ys+xo98P86d0mHc7ee/v",
+	"6XL99A0qsBGO4SpTcShrDmFiG6NXf4EQ0j52kBoV9M5ZyIn+ean0lCM7NQN7aoGdfBZHmg5I+1DDJLAM",
+	"3jcwpWsccXdx3ymuGJU18L1ZesilpbtQ2sFmmwbDIxlvw/mwS4+y0om79ujZsFGlmlYlhGJ/5xPgRCh6",
+	"htUSIlRawFDbE8+kk2fSqg4ckVUNBFNbXz0iiiAQ1lzRFhOYdaNkTc6cvbQsAf7WAWLTxglYEiFDNRKq",
+	"ohGKChTemcJxnKhnFAH1EZ47Ux7smfUaD2NkGaod62noVYSXi1DYtJ7KMhCrf74krH14tqnOL1wc3Ror",
+	"PVXWfQOTvSM7KbZ9+iugvIWO+0M9gcJ8hA8ib7XoNlZAIGJdyxH4HBjBKVEnkjPRD1DWLYG8TY2slZ2q",
+	"0a4IbpAlulxsSq3FUgxCCnrS68WtsgNHYq6cLKWTY2DqFkupuAhokfgxfl6qJTCXgG8BK1GqWq4SrIt4",
+	"vuhx6PRKnYkLKKwR6kTgQ1g6gnJEyCVlWY3htjivF87tFFDWa1Wet3NC+Kitg9iXqq4QKA2VGLyjeA18",
+	"fgYXICJ7BgZ+waFH3VHVqwD4zG/N0I4RK3VHmHqs+36+1GMhySMNVx3XVYAnp3JpkwImzHs9LvQZern2",
+	"xBvKU/bSm+IMzLQMj89lLvocNU+IHLYBv2FBnkgTFNAuPXQnEAJsWYKsLxuF1QDGEeBrU9UFBqynss+l",
+	"nEPhB4/InZ2QuHcP0334VaIBupSw/3bBslwSzYL63i1pci3P86/mStQGejXiSlacnqSFLKnkjUiqenlq",
+	"F2fKXQHBccnaKuL594wVWs4P9PE+VqujmNUHj7lY3W2FsJqpU+4eVWdps/9Q6eys0hKH2rV9Zdk+0c9v",
+	"xSk2Hj3af7Bh+Xa7NUNN5vWlO45lPvgEUi0jsTDWVlAcgzPK5mautBuLpV3KugZca2QliQEVS3R0803N",
+	"lcbSqVLMlnXNfSRXFJ/XrYIqlPrY7pB7IrfGhv3gU+TO4Cz5evWm73xwheF+w+ymdX8i9Sm8n0NxixLf",
+	"y2fjkFk2Fi9fC1mWjbLoHmrADNg3Nqq/viXmfAPqymAPIiwV3Ht1Nfv0HYhJEMSMLhad0NsToKNhAhEW",
+	"YwmLukEWilnO/VZVoN9rQAxBuRs6IQIQXtEhMjfWiYP9/fH+/j62m7eK4kyHgA/h0DzUD9DIlrNwY9pP",
+	"etVtHMXbOhG9Kaw3hVvEDjz4mrR0C3vl2DR96baMKpxOhc3hZ1JrVdKswtu3mJ27YeVxxeOIcIxGC8mD",
+	"8TjnOCIOJ88Nil/vG9oBCw6/HfQnPFhbLMVUmSoGjcGU8aBT2MCvmNV1RmzhGvxwl9TfrAJ4XJak/ekk",
+	"RZHYo9EqxoGjBae9YmBCqsOxAcXGonCM2JBG2AtYaU2Nj/GeElXwUX2v6+pSiYICpyZ05LDYW1IeFOtx",
+	"r9XhR8nHF+4NuAA8llYJ/8oKXJh+degOcy6eSP2xLTFPpN6Scwv7XP2mS108kTpTxeJGIsZQBH0Sisl6",
+	"Mcity8/68hekUCfWFF/tF7TiyroJE7ZpbBE8tfykk64n4fYJD+gu6Y676CO6UPjzV0w/W4/D9auLd0NY",
+	"pKAEhbW+XgwucRjkrdh2T0VPrmhINqqASxJtC6k1iNMhGjU3oBo25jI2QLMmHNuvW2VsK3QLLDdwQRzf",
+	"HTJCan8QLzy4ZZrcTJK/1dDdtXhcnu8G8vaWZqaB0TbVn87LFjfV03BlZyg3llKNdUhDxfHEcsvY8YkA",
+	"QFCMSPjQf3BKWe+pAoNxoriQ/yZW4gsHkm4B4EfFPWgpQbFLC/eWlXXL5ix59wvrrd95P8+dHilq/Nfw",
+	"9MSe37AbPX+6yMnul9sp636Tp+tUZW6SHc5aLN2TP2k5fw6fu1+25oaS8S25fwgfhz1slRWFXFQFCP3F",
+	"ol6eV7pARdOLIXSE0D+TgJTjSVSyFLVyTjUWTrSE5LqoJzhgOAWDrIYizQEZhIZbkpOXR2ZmUcXwV5bn",
+	"yjgMPmtCugwboSFgrGiikSiuRSIKpcsJN1BE9Hc44OQl6stqDWd4t6iXIKNN+qDw+gx68Ur6bealrqUG",
+	"bD8p2xAM+0XrcCSjfQ+9ftb7+ryjHn1H0l7mkt3+otydUcH+R5V09j4zgMMdOeqOgGdv0mD3XFd5Zulx",
+	"voIgUrk98fcui2yUWDTKquYdsC+C322Bih2J/yjQsjFlFSGRSbhSe1/uyW1S410JJjTSX0c0GSLu/x79",
+	"nq8Lek0hZqDCMFWNq2awtwNtI8kLxMMxQOj0mxPC2tEEAxWrtuOZ067H8fI07f4OyfAEjn3T6q2HJNMF",
+	"QYuIKT8BiwiMvjW0oW7hFG8pff9+o8DX3K8jHgfDFz3JBq10+zky5DjuPLFn/B4ZbqXfybpKUwGT9zOg",
+	"/djTZprokdJa28b1BKCxjy2t3eDI+1W+1j63jZ0YlAO70n+kfaTqojHlkkTy8FY7K2VPPA+nmWLWGdQm",
+	"RNOx6m9dLvYVnurCKiJ7CFQDT5xLp67kCmRAGW9gbaKOoUtfylcbDOpSpQ9Sfe6DXJOu4R06N0SKKEpC",
+	"1NbSiUbq0syD25QibCun5ih9AgFdVHUI1wj2BqntFWGGrFdVDwu+DXr4QomXz0ISH3SKrlqu+NfK5wnF",
+	"F8cj9X5Rm1IFa3fOuWgvq3aZmxBM3nEiYqzSS/oRXY7tEPLxyLoVEhWEF92tjBzXbaPJAuLXFGLbIu6t",
+	"S1GlCexLlp9HXDpOOMwmNw20L8dTmTCA08Ysz2plB3B6drT044rIBmvcrtfmhnNmZjMMhfTfRV1NBvua",
+	"eLISHP/mwyrhz8om3oRg6cvlhcIIngaH0G6C889D3Nto8hjyYMglyQQA+CVYr2MZAa5vVOxpWBzC+j6t",
+	"DyiGJ/QNqVpMtkQgPH44YETHYq5cU02xEI9pHGx1pTGFhCCgfbIDGLFovJOq7C08DE0MDpUhinkF7X9+",
+	"0RCe3LcERPiCrb/Niut48DOuYL84u+OIclv3ybJo+2Xa1KeHmSdkFYUa8HOo9u3PVoUBZ95DImczNXUh",
+	"rNzSBGYV1vYWZTWbqUZpJzSC4I7TtBxWakMIOfgAg08wxAuxVXQpa25jnV0eT90rHbnlXVgJqPVjzvP7",
+	"uFaCtO9nRvfaC8zSTc1vqPRb0BhufRWjkpFdSE/EMIwMEbe5UOv8HmP1AKm9Hd+Z1tnpO9CDU2radouh",
+	"IR7wo1U1G0KOfhyFawdG9PPobYtR/BJ+HQKf3b17fYBiW0ryQpJNZKSspoBP724q9CP+GDfUM+UkJMD2",
+	"WEjwmc/Jci15zH3EuXNoUe72SYjqPvrnBpnTOM2769CrQh7UioQpLutMTjVfvh/f2kBlaAO/Caltl5qc",
+	"WdwtRdIcekgRgxZbq5Ysy2+2PKgn5y/WHMG93Defr7hTAF2OzluVYTZ5vd+g3xl5Y/JKDDXxVh4zazFc",
+	"03S4LKYc2uV0qlRpfTiVf5nSCOHni1Y3Ga+NDgVEb86Ps/kqlJQwFtKKgi7bSWuxCi6z0h8rTi1sTlmJ",
+	"itvD/a+3xusPdnn7BQ2WL0KIgl9ay/pbPGEJaWy9NzZluWwI67btCrhmxxPwHesXvtY6IHPpFVMchRWi",
+	"1T1jdLk9on97Z2GJrdqjN0LWSvlCl3jt747GVUoRW2l9iF9x+4Vx5aEjtzmdpnLhlqF8IN92Czm9xLxv",
+	"XwtoIVfgNbHjeJOQSOC1fIpyerAfStbGPPBaekwuar/L7QzgUsSDiMno0RGSll7CYMfD/X0/vj1xzJln",
+	"Dw6DTWEqNQJdwAKoWAxg7Yz+AA982krCa5pmn1DGq+C3EOuxzGTThTT6LLxyP1Cu4RoJ3pGglYksjHHm",
+	"9zYH9UbaNAuFiuvp09dpmDp60HwJPh+s+100VlnUba0R00aVSkNavs35otbDat+AP0+eVXXl7gptOu3i",
+	"1wixTfqv+oMHfICtjgEQnw9ISuqU8kxYiwZnItmX2ueOHh510k/iptkegWK0Eo25Qgyr8BqDIYGn+qlZ",
+	"agyAtU42Lha5DM/CEcawWnqCkzul473KxqjE4d2l5SX20md3CU+kGTuXlS7HFJ4bluFXDFfZhBdzjUDB",
+	"Nnnc/wVm+4GjrIfZ+yUzv4BekKR0wcgYOMcKOW2MpbpRQBi7ZgCdKQFvBhiuN2qhJJZFibZSr7j22ff9",
+	"RNcv/gwILizFtdEWQld/q0gD2lQvJWwArYnf4i9siAovrtTZBL4rehB7P5VqKmHeu/g5Hm6kLAQ5ouzO",
+	"33UK1Cng/IyFdWYB6uuUobMjGd1i9GIfa4BkiAknQwyyw0YMLPUO5XXTwEVjI5wBZzfYlXVqLsqqpJgg",
+	"xGRi/SNwlo6sK47JtzuXK1IuqDKrb19DGum8gsRoOnBerdlWs/WZkuU3PMnrxx4jI/kw3uENilb+zMBr",
+	"08Xa4oBPU2l+w3bkdJoDzuSNjMdDDur9aD3O3+c+dyodOFzgcwnTrle5pNuHcKi00eE2g+g7KrfTl2H0",
+	"6x6rO7r54qRO0E/6K3j54xBQTO8HpUx2F0N523lX/+bXK2dp7Xh4B5nt1rzo5D6Xde0d6IOOcaNcs+o/",
+	"xd+iJ6i1y2wDVxh7uKawkT9PHLfBJTFe8icyzqExA2DWzBydTFA2JulgR75A+URJvj4OwLuXGmPmpAHU",
+	"Nb87H3toI68vwLOoOWNGoxWumiuB1yHMY7ZsUNP2T8PpqvQyAZlgRy/G0mkIUH7WOhSYvGSgjUmprKs0",
+	"HscCdNpVQFxxZqLVVfsBNPOw2RPfJxkDUXTJlxjxLjvgBblwfdesfmeWnw6zhK2kXfw9QmpXcMcTM++s",
+	"5tQs65JxaVuHox2EAX7cvbVkDtesfh0WzaC+Q1LQW4BNIYgizTaPuAshURyT41O88WMnaiUtVYw3M1GQ",
+	"I5LhvmP4LzFsmhYGU3bTK6ZGz6qGvDg49Mro8RonerT/AFsmwNlouossjYYefNY65LZTBtM62nFgw+Si",
+	"adByk7N1e/GQVnhXbsc7M6H1GcLt/Bt+te9cQ8LuaJbZ0MHnISkIbzi/sHDDrRHSZ2H4DsJUGwk7TbrA",
+	"BKft/v6tFoZuH210qQjXvFTeavA6NQNsL//6q9LlJxApxvP/1u9hz40Zz7+STV11PZKfNr2y3j6QWneI",
+	"YuQ273vT0yCjGSKDxAx7y3Bo3FYxTjHTfMNgGZclIYSrecL9QxWv+Uby9ofidzL/dyPzHDX1kP5tmKxK",
+	"BfVSJkvLJuQ+aSrGrEQsrCRsxcNwmnNIBKm0kDbmj4EyCP+Gmo4VyEyxYkoV79hQsLdVgSOF4UGn5+o/",
+	"RUGvTNIJFCjcKF32HDAv2cAb31M1811PV+gsKnPrVOmnho6BNDswFwG51Wl0S+GOuAPr+D6/MZNvQPeh",
+	"reoWrX8Wvx0OcrsLClDagTc6sBSPfljG/Uk8LuSoB5CXpbuYdOoI4XdEQqBcYHwKB8mzHD+XGgtYXKhG",
+	"cUZ3bNVD93uMgPyN44+DvYvzgImdLtDfWj4nJpcmag1dXInBBmGzVbnl+PT7WLfgd+M57QHpvjPUbQyQ",
+	"pTg+VYP+6APwGOWHdF/LZASJpy4w0ZCBQzpqeBX2moNo98QP2dR+Oj3lOO2QqrxQQWs271GvrHQm2ib0",
+	"SuMruKMitk1DJsbrPYFAoriHZ4oAmTFSvAo6KAauzNQV94jKFcVmsamQIxsLrd67ZKR7YPZzUMuFiIPv",
+	"mkCYfftGudLp3im9nMOplxoeC6sCB4VmOHrb3U7gCfDavXcST2rCV/AQHWNTyRdPk1aTr1/5Dj67BN9k",
+	"Ett8jLixPdC7n4VwllwXN7xFbgiVnsbpoI0JvSbedo+cgf19AH8uy7IVlYC/V5oiyzyy6RQU88IqlwpR",
+	"E39FFWyAJ5SS/3LNMlfZ6bgsb1WeujNTtx/ja57ejYJigiwly/I3Ct57XJYfRYrKQuRt1TZMJPvN4PvB",
+	"Z5UiLgatXlqG4QxWUtxZCh/GJKuFavCrWS3PUUypmrYm0oqBCycU7kxqOIUO1ubMlKts+fgMgd6BMHZc",
+	"JrOkKpLhAkfuQalcsixTlkC3/J54BbO6qiysllhqqHinqSmup/+w7+IlHrJb+bNPjBMcDOEEvgKdxsQ9",
+	"Zp0F8ofNvAQX33tetLnibB4UanxJz9/DAlpV8MOBxlyyhFHhkaelD8R+J8yraz8ZHNkThWy+kq1Ti3Wk",
+	"ccaiY4QCgQJXnw0lRTdOLEhtM8r3fGZZH22UADSthSrZA9aSMKycYX4QOYqo3q28VBSdrjS4/tg3GEoP",
+	"o+jRKFfhYGBhQPZTrgWDbIsAMhI8XqgkAMkXC8LWwcrXFhDR+SWMKmSXJAazG6sS7x0NsjUFZuwrsxRc",
+	"lQ45PiaEbLUM2c9BlIHoZfvxPfZhjTa40L5LQk6I0kk4xRzOuWnS8j2VJQYqymYlmqX+TYpTwQUXmQ8d",
+	"eCrdiQUU2XCZSBh3rHP08bEdCvzT5rZs1syWL6S9QP8zbO2M7FLSiaKaQ+Mduy0FGGdiFanC+R3bqE59",
+	"UVuqNNqbq46/5qWY0dS+G42DPYE+4cna1YDwAnt5evKP0XjtW6jrDgaDX7myKqzV51Qff7gazx4VWV/J",
+	"ld2S3wW2qXlguWuHiOh8mIuxWWpNSTSI8I1V3+n1lv98mwH3JXf5Udi/76yHRvz4GVz418qLXbfpVGGR",
+	"7kSd7TXegOqHJkzx9OQfIKLCYSa2A3vsq3iKv1RP9sQJ3AUVLp/zQTylIT1NT6lijZoTb8V26MDuieMz",
+	"806Jxw/Ft9UTRnBS1fmFu4BOoMG5mptmRVGa41gAB4HiKJhIaQzktKHWN9Sbqf6lsHb0QjaK2yCrPbGQ",
+	"oD/j6JCUUQZ0aPjkjCosPYUTrqxPtSV68HpPyNKlTSL7FogMCA2BsFNaqKbxSVr0GImPzVIHbBwoKgxY",
+	"s7rcE68NWLnOO1YuerNgAzMsDKHkocOECwmKAu6wSp9ToRLr0DNQgHkb1wx7NDoMA5YBl279nNJhueNr",
+	"jAoZGyAUvJBl4jCQNcGuxpyA3A2Hv9IdlbvjcOWTW85/Zkxert848MZ7zn3BcjznhtLvTqjR9Ks3voOe",
+	"8smwXULW56ap3MXcy58xwUljjRejVdBAkBo55Hlq6uVci8JLMBNorhhzoHb7t4LNSJg5XMI5JHFnD+rZ",
+	"SChnY+XKdqrEcnkGboKTsNiCuxK1MZcCy1JyUz17FOaXdWRg76PxaF4+gt8vJP33gP45PHzIfzx6TH88",
+	"+Iq/eXRwOBqPzqbNauEG7iAR9WvukT59++xR+Pvkr8fp3wfpBxpJ/PjocfqRRhU+0tjo4xMe4Ycc/cfU",
+	"bitrh2rFYhlUQWCHARjDb8M4uL0inTCntWDdA6uiPKtV6mui5vs2CH6bLIytGNg4s0mNmlXv4afljP7g",
+	"TgYu/Ims3WvfBnw4Wc7ih2e+rU1LZDZYVqNcH+L1+GiXkWZl1qK6J4515MrS+RetZ0ZkGevHg4qjyjl1",
+	"o3WwB0AYcaf9waY7gvi6mXXwm/HwFnwL9aL2ls1q0iz1HVkubyiYb1P6D+9M6tukGMDiMjLTb0OPH48e",
+	"Hjz4GMH56Qo6Y3xOLAzg8C728kVVK7x57cbRwPWIN71ti2nAXb2c1k0NeDnfUfHaJnDP5ft7Z3iaHn95",
+	"sP/VV48fpt/eo2qKdnQ0Itl0tIu5gyZh7//CSKm9MXBt1lYhdMhU1RTxltSfC2LjRSz5k1SH1CjSUlwF",
+	"vjFey6rSRigCZF4vm4p9rp3ILRUZXj4LxRjw+R4Eg6rcHb/gI2mamxXNzwWolXYP1JjK79tHi007bVc7",
+	"XWobxyEaNVcAiozxOV4rQlpsllocPBZzFqECdEgOkfV3svw8ydJXvls05rxRlsTAO6XRNS4cfO0wiXxU",
+	"QOKPP1txERsQVtteLlh9H2ePDivipL5+J7wOoC4QBciVdYaEG6TKNMUHwAMQFrBr9f+Wt/8kzPozcDjF",
+	"wd4keAbW7PdieOsVIxyFiyvJGmwr9mTNyz3Ijj0QYIbAYLZaqr1jetzyUie+n0ZJa7Qdc8o6+m3RctmY",
+	"xSLJcRhD6noCHNMFnKyc9YCTNDSQr9hw+aeCvtoDk2TxZx9+Y1t1fPGRoNjjVxyHT+bLhrIUnAlQa2ww",
+	"w9pbeTP783f5Ij4ZNZS0TMsDqOz2JICIaXkbdXR40UL3H7WID3eO21FZDFTo65fBvYaxIVz/PiCvtGe2",
+	"9mDv3hqb652eG41zancpnboHL4+y0/6conWZbnvEFD5Mn01ELp8k9W5zXZ3+FECoMScr3R+k84JUSSHF",
+	"xWoBSpqrprL2vIsgsIBBhXw5RNtDtx1UMhDuojHL8wuSLcYt2WRMhQRFo66aCozaY9GYJf1hLySiyKbo",
+	"zWNMyPeOQV8qoQVn6kcRQseoXyGdU/MFKanA08AJc7JQ02q2EjKOfZyO3DTizLiLrBOejbx3IV/8HVr8",
+	"FbAncFZaxq7XT4d1amE/F083bFGAN5WBYK8Q4OFMefpRZXJscumEmFcy2nCOMuCmVNhxkK871t7plgOB",
+	"+wpxWLE1pGfKBgKPG32H17RXVI0WFsYqvfReBejU/BX+FxrlrpL2nSe78rh6iJDWdkxOSV9F5XNLc82x",
+	"N4gNoMnUJGjcQob3RWWdaVZbKRHoxCqs87rw6U1AcFTzj3O657K5JLLE38nuMRZlQ7lislYN15L0VQqc",
+	"CZWsxyGzj9pFmiXtFHGSGngD+XMt5yAdOxMQ25GutSjBh3i2Cl76L+BhM73Mml7+yjPfIqBi0KAXlmm2",
+	"PCpf57Iipdr/NrAu66w6XzbK7lya9eHWyqxrwh5Cb/op4DKuTaCAVSwCHn4QCRF9qze+qzHza4mDHfgQ",
+	"XW4enDZXfUNw5hYGQGJ7awwYu0GLMRY+caiACbfS6joDhUNyYZa9+XSwyF2doZqDj/Pw4OGXD7968Pjh",
+	"l1iuhb6M2cuVdupcNbnBf0tNJNcE+87hmNKJ7RvOwlQkFGZ8dQ+gAnAc3v7+/vaBDSqoepf3gj/SveXt",
+	"aDV+N59EAyZzLXERuKG/UvxibtUQfMXuYeIM4jmdYwWIb/9+ehrqfbcj95LSzgulydBjbF9K9jdhBHdI",
+	"XLGTHvKKM+EYvl8zag+Wur2+Q2vGt7bWTC/Tbc0sPT5xl8uOHfQtOfyYFKKmvKwFTKcnifZX24xkqLJR",
+	"4kLVqV5Bs7xOqOSrmbDVfFk7qZVZWu8VJTHMaErYHwcMAfjGA85z9hWmxZNCwKotZ6UncJDnyiH0ZUCi",
+	"xJjKAiYFOfE+mvHC1CUlzuJPRSsQE0DyQTOBX/ASLd9V1jSrI1E5sWjYGqWNnwL1TVDYTl6iAu8wZYa9",
+	"FV6ZMWc/oWVVsjqz1GN4QYV1H1PUGXzkZ8cpshAn7r6c3fsWMuoLj+eHBSBDI2A51eoKBjtXUhN0BMVH",
+	"oRLmLipKripYcOB2EPGccgcrK2oDBtwCYnyuYEZTVyNO/KoAMcNGiIWCvk2NvT8tsXICEviKUA6sgPyk",
+	"KU3Smtg3BajOJKTKwWZjw76g61SJM+WuFJfBwL3/glqBMkWh+DwGkPpA2/19ER7A4ZDLi3bcLxYdiJKt",
+	"3A/3H9Ia+FCwuMaZkjHyUsExGN1ZDTFsfXjy4q2xr97SHbKuYZVNzegWpKt89LieW5volvLC/uAD7wPy",
+	"tWauMMpb+cTjqdSMrAnnV3ejZIBEhMR2duKd4SpjYOJNQSunRpw1Sl6GDSFPEjp65TyiicCxxkzAJfOI",
+	"l8/I1kloZ9hdkUPHxYPChL6bXQXajCj76+tbAOQNazFe7c0W/C8/Bn4Srt0VIh7jlMt/A8oG7i7+hHff",
+	"BP4u/hwuPOSWdKP5W9KKpY4+3Q5ULPHTaxB7D0RAGCYGcpKQZJP7AmkXNG1xsiQTPNxyAdYmnFMkfjzB",
+	"4YDYCm6UiuKH8eDGsFeMiSm5vzLNic+ASefEC1rHPXGMN60EpNdxJn01d9K0urrpObujEAEiKa2uZP2x",
+	"rfgDLiTrqrr+97uWUDRbO4cg8m06hdu9AK1L6LzSm26f5zqs+Xml0zIzSIRfWOHMJQJEgXUbPo0Z/5XE",
+	"Y8u4jg2LsBA3UNI7dtwCcd4TJ066JUEnJ0edOzdL58HQuBaWr3b5A5zRJ9JWUwEbrbTjnaGozHAIt8Vl",
+	"fmPOXy3daPh1cl5Rm0qX179M2sqZORdm6VobCxvUjxbJGxhLwne2Wq8Gof4iSSQBUu0tTist0kYLZ7I2",
+	"bBrunXKL80r3HxyMBnsZIIh9kQWiUYZami6bRmkCAid8DrgS6plPsKurmaKwg1vYUW/W8p3WvECZ/V3b",
+	"ym3J33rVr4X7zZU8d/RraEx0Ko55sLj+R+KJkg1gxBhSvkppL86MbMpgqWGfB60h5wbECFO+uccp+s65",
+	"BTJeh+5hL0v27L28K/f000i9H/9u20CtuFaVjZirn7Ah+HCAXffUmG+RJuEAqOmyqdxqdPTj2y6Dq/Rm",
+	"/uaPyO4nQhutcs5tbOf+XLkLswEy+lTVtRWSGTsC4F3FbCsDlgphK31eK2Grc33PaDoYGDDL8jMXCHBy",
+	"6nptw9D8tzyWu6Y9308PCV5hjiOGnET62zkIuW+vvaWx3ctA5pfZ2WQvTVVO+yOATqhmKkHbJLyOpPhZ",
+	"7cMFX//t6XPawzPIHURJk8xC8EzBBRzeVefSkWu4WDZ10dl1TiItqwZtfhVm8BaBi+7BUPf875PYAJEZ",
+	"WsXOlJhVGqOAcGCVxiTueaWXTrGYpFc9tV9xsq+qcnrndy90gr3lyOkHxK/114yLa7p3PU/SThxnPHq0",
+	"/9EyvNLzvtQNVVyuMbViXtnoTtrbeDpwIQO3QXJ8tVD65TPxNKRPbmCSUbq/XSYJ1HqfiHFDDe/3IVwi",
+	"WY8vbPa0YRFamiWKEHvCX35fWA6NQZyBZl5pVsJNrQJa7tWFgYWutNBGzCWGIeNbHrPuwfqReIHjb5+J",
+	"25croH3q6Xex4mP5l3/rXIHo6fps4fZlp1C9o09sirk3U7lwS47SWS/YhPY8yuxurAs+NdIjHuyHUJ+Y",
+	"4V9L6yiQC5R/jjw7wxTM6IPiTqNf6NF+7JNCTqBdvMspOYGaxuSEg/39/8TPSZE5jrZFn+G8shaSy8Ux",
+	"N37wOOCbewhsmKgqoXujp5n7+Qd44NtYA6Vj+lPv5XyBOwDBrO7+H/pim7DbzXbyGPD/cP/rx+MthvPb",
+	"DIMv1fTOg2l+oJUeWlHEU0bJ5mDWwq1pslBGvy20OlyrVsVo8hpR+HqgpTsoSgI/gmPdJjwE2cOwUj0e",
+	"6wE92N7tS7GXe+IFyhIxA7ayojRXGgTkmpzPFFtQueDkwXMP7ziFp1u+k1UNjLlTbFPW1gh7AXkDVyTJ",
+	"XqiA4hcGhF17OA2g4j4l7zuc8R0eBuqg5wgQO26Hm6RmWQLfjLW8zJX+taNRNC/YzhFB+OL9X+CfD/cx",
+	"sHeTOZuyt4nW8OFW6UDeX4IyDLmjhDgqTjwxxOgej8k0N+9USVVNyYhWNWh27MF8O3Fm8ayhuqmwjzv7",
+	"g8xs0he7+HBD1nhnYnu/2cL+ZkGbS5DempZ4EGWlpfL6keA4mNwsLK8pdBTIRZdIEJQFGViIM1HQ8A6P",
+	"tCRAw1ywms9VWUmnaqiRhK57fLpg7pQmee+JtaICXGkYiwYnnQmrGhgSD/I/hVVKFDPTTNUElwo7yYQH",
+	"IJ1+JCLFgXAsg2zcx3bQf8Ta2DjR61Jmnuvdx83s19m/AWCyItnrsThbOrr38FubJi8074CkqWLpd4bJ",
+	"BkXeJLtex9qkLUR970mA11m+95EGLLLrEA6XKfL1AibyO93dMd2FgIhNfOIWiLNW8t0GsjwO0KkRxfKM",
+	"t8SDS4YAv1ToI3ZHN+/ZSiD1Ez2CqTTQI6XusAhM7zsfTyDLCEiOkajIscvKXuaCN6Crj3lbt4AspZeB",
+	"f6OUScvrSTOYClgB6CNDVFXuIY1scIHHaIc2Yfo4dI7Bu8+4OP20+jTChviXYxytWSgKOND4JzoCQjFE",
+	"7/31ZiCkqxyR4Qh8YP/1KW085FE/hx0IM06bJvzbJUfrzfNxL27MCbsEZ51ZbDKyE26qv3GT63Xhrehh",
+	"P4jkUFOhomzh/u1HewI5+fMgNZ9q8xvWV26V0nwG61aTi8JC6fx4ZFdgKRyHPEK4Qk1TIRgCPnLF1zAa",
+	"a8iyil8xagqoytNGOTKnzqW9zBepR2uuOvFjvcVr9TbBwmiUZRhmbyqfTxpmJEHTlLFgbovvi0Zx0sPn",
+	"Ai4WrDR+lmRM3EV9SU025p1qmopNgn2WGpIIAro+ZlxjIin1falWGF4E4YOtn3lslLrdtu60dwGgMSlo",
+	"Sel3VWP0XGkGVAe8JuuDl8IxgPQXbwz6CyQlqQrl5uJSrQhgnDql8jjSs9+ffCkgPh/M0uNIxutztGxk",
+	"xHCEzOH5XlvlXvEyDkkYD1WH1KoXy0etRsOj7sebeqF16OuIfr1JXywtGl+ZltcMN/pKNUinETyJtNhM",
+	"gjy91jdMpu4d6tI+9cUaaYZJyLklvSoEi0SaOGvMJXrCKXaxv3DJVG3GU75LLugpDcmujwNmCRj1s98T",
+	"nFd4ZkuEGeJlogiKhH2+ClzxGsigKSpGY64iEsulWjGuUKnGMZ2BOCkdGISXIe7mfa0pQ6KBDrvU4aKI",
+	"8/gIFDngPo5ukHQtfm1/R7hJI9PyOMPS+bUfTh1J8Vnw/GVC4hSbppdwhi2sRQARIR6Ev5pZAD1JKtvt",
+	"iecoKBLVoORnmhRLvmKeSu6QSvsYe8quoc7A+S4I5pl8ULkLefPVOU4rjPhEJVH8IBtNaM1KlqqxwsoV",
+	"e/EkjzkUyUQ63xN/U764w5kKgRZFCHguhCzLkJILC4MqSCeBPQ1DoKAGRKP3df+ofA6+rBpXzdBfmNHD",
+	"6NpoH5s7iFby7VN3HztkqdN9ue3cIpuJhPT7DRLli7hE12AUiTWMD/ogpCW4Uxaq8ZJN5KK5G+A1PgTZ",
+	"PHd7CbT66QvLYm72iSBg+OGk0CLXUaG4HW9Jqo0sVbkBd7llPk/4dJLnQx5sxwFQlkpTWUq9zFvgcedY",
+	"RWNWibanKngzxz78gp3h4fefTKVtKOLDL89kVds02JnVs6YxDZc8bZUN9c6nxKdKt0xsM3RBC/ZFEMTT",
+	"y4Vi7cws6Vcb/EPAwtpUpxHHUZSXrhvsF64ZRo/A9yFgLYchTeT7DW3dDjpcR7tqA63jPztDrd/+ddOa",
+	"3Ee+a9K+j5FG+68bXzOMJBqKVo7V+n5rt87HCIRNDrMq8TQ7UStpKeGOmXAn61GWwjRiqeG4RP3Z6CyT",
+	"3PmGC/b2xCzaJya7UCEqNSoQTon3SxmbiCZohSLxEWloIuu6YMMqNsHpIp7/mJ0l4u/WZF4q39QrJMOA",
+	"CAwmYdoJp4depgqDTSwHf+VlUr5gey20Q3hUjG9V85/fT86aqjxXk/nPzn0ODMzPfRehuceh8btku12y",
+	"NfOujTkYCweJSP1n3ym7wbMb9TjMXcVUlazYEAwobf09lYDQnHIO9uGKy2JioZZWa2DeqxgwV4q5LNW9",
+	"5YKDLrjWpjoTF1BQEAbMJdtRoggjkOgSFAXMrGhxCa+de/mIusXKbYLRbEhg7ApgXFaeY3VoymPEl1pa",
+	"DhWiCqO4AGgO2uMoMkqWK86kVRMFe1XQoxvy7U+VVxVuhbMAvU8W5/bn+rfKWG5bQoINeIN3Rq9NF3/t",
+	"ak//5swKlk3IlDV4xg6+IesSe/9ufCuTfcM47/2c6/RCtRDqPbYd27mOI4o48I2/mxNxIEwjDhOZN8HW",
+	"TeFvIqAsQu3M5YpO9FdQmRiFjAP4C9bBCndVTZUo4Frfm8v3k4WcXio3wRIfhLtAytLcNBmjwWuaJWd2",
+	"3B3emu/gY582D/G/JWWFy53yw7/JvBReiohu35eE0ilKBfWglS57c2ARzyvGgMVig189+Oqrx/tf9dUa",
+	"bJNqFi3Hb4i3vNDH+2degcifS7/nViwXwhlxMN7fTxLTKk0BAmME5OA2J/xzgXYEMoXrlX+JsmAJfMM0",
+	"wiydraiMOGgTCMQD6zcW2gObBEpKQK7QKeRbvJA2QDZ65cEaLsJaoN2lgKHCS72n9gkuxF2fWfsrHVq6",
+	"H+2WCzIf9eF3+zd9kj3m6TxmOH5eB5rp1g45y1JMzXwudekRWWPmWqMW9YpzqnyZr0V4EQR1fGKCp7Ro",
+	"YzpAzWV0LT3yb2JuuxRv/H2MS4l9PjVNo2qyDzyTTq6PpJbOeVWFMuFIFOA+HrT60BTEgud+sYSxL3X1",
+	"8xLRI7G+FuH3rEBhGEfpn5tg2Duv6CykxbhX4Gk0WziKIBQx5gWvXkD7o1zfAlwYZukKHEVYPS8zmNms",
+	"rjSPt3Kc7DdLzMx4+rJl+0+ULt+EGmp3xKJ8Bx+ZQ0Ex/VU/Y4JN/9QZz13bI78zrYIllJXO9j08iOJP",
+	"hTYTfuZMNbb4c0Ct8sRKkKGUWIXZMEyfFzLgU5dYEB0BCh5+pHkRv4ExyKahIdAhoCnhz4D2eRpPaxDh",
+	"m6VOZ7i3VskQnTb8K8V3yiqW48O2P0U+v0uOMjlOk667ScuNcpiDsilI8Rl+7y8Aer6TboIkJyTnXK9B",
+	"HkbKQ7ugNg7+V82qfMwsdPfGD2yL1eSYSRxtTGni995Hgxh4e6fsj5aBFqVXt4plSGgT0yKWiDaPx+JM",
+	"if3PohYTzXad2K5zHDclv2YjAigKCO2kF5KoHktzro0GoOnR8YmGy+AVZTNj5bLYkf10nS+0s6imQ2mV",
+	"61/eFA/jY6BcoAeqbFkqeg0Gvxl7XBYys0tVCYLFTS6fa+JatO6E7ag4afAMQAmmcYg4BbDNwQ9CRdCb",
+	"h8G05kFz4bYQZ0vr4xKsEZXz0DP2wjRgloeYzfMLqu+e1OKDdYBesLuIEy/XF5YrXjLELgnVqkxKdExV",
+	"jPULPfBpTgs3LGQe3bOy4XT3I+Hkby9/b9olXKMIEK6taez9/3MfnfcQbQ+L9P2bb8YCqnIqUfyfAp/8",
+	"fw6fsFviD/6LB8XWyy9Te2r0h9H410TX4SKz63XCKDmU1TOSIFyz1AhMQi6syiY34NkKAhDFftCboDu8",
+	"T3wTfatD8hY+k18i4LCP0wJdj796+ODRw0ePkipd+5kqXR9DQtiGGLT4hFnpehjZupyZFPD2+/irMUjw",
+	"QQxC+sEnQ34UA/2Qx9JYFapP+6qJmbiIpwjUxYIzLJIqBaQWpQE8WU6EY7xLulvWCjrqz5TAUsKfTjmo",
+	"hlfEkwyt0HWKP/npMWQjuX69zhPj5HB3YqJqBwOlA83EpRgYvRvWiltfcpGWJBpmqemCI+wnn86A88sE",
+	"uTRKOgWTvSPbEDQNNZs/do0fnNIG4kuZ3a11uCUsLEGpYS9GMLTgPT5X2iWagpkvqlrtfR62cCIkTO6p",
+	"1U7nKPDMLQEqa9EdsHbooc2GVdwxTZ/+GtZO7ndIwMLv9L2Z6b9ZaiGTYaGWYTGaRlR60SpAkdDw0Moi",
+	"mTgGpvGmknU/kb9B7q3FUlsJBk14yWMJBWEH3QdUma9dnxN+sKhMcZJQ5xqZmrm/cwoUqAuaqyWb6Jxx",
+	"PKGzF29efSumtVxahdYz8lL4ykRg3OhW+xHOEBIoGkkJtCWihn4lcOYWDa8eKJTqlhQITlmMg0xEd1il",
+	"rVOy9LOn7CI/7EZNTVOmEqDhCIuFaipTpobHznRomcJUBLbIlhwlm+kFVlu6aK2MNpANleKNxYsZ81nh",
+	"dl7qWlmuyu0aJediCrKY7Q4gw6+a1V2zKyS7X4NfQcebGRYvdMBQCGRAcYS4AaXRv1/Zt3xlnzYrvq/h",
+	"jNVYY7SRsxnZy41eP2SbeWJHadqJLW6vAfiGkP9S+riQMZEHa/CXpAchtBXFbh3Tkxi1LjMqVFLd0NvG",
+	"//Rw/+s/9zoe6JgODtUkUfMWgzGHhFnT4ZHWT+k3i+WG07uOzNlj3G+zdl8/KQHLxniglrWBmFfemP9J",
+	"0cr+x1atPgsj+7VoJ5tgOJw/XarFbpzJp7z0cKbXy49KaguMrYEX/38/Ht/7H3nvX/v3vp68Tf7eO7r3",
+	"9pf98cHhlx/+OBp/rKDy3SwN+79bGn5dseUjZtaQacI0GLUhpze0UnA2DdiNZ1Vdb5JZIrKnf5oiuMI+",
+	"iIJyBIukNkPlrFgYWxEukgdvii4v0O/nEIYTOU7lBshC67Y/BAJ/4ufxWUg1XL9ybVkxSBgD6z+Pu4fW",
+	"XsgwAzyfM9OcK0oSDb5KrKx5+8INGJQfeoNysrRaZWWZT49Kbo+fhrn1MFO/RXufWfAAy6zhjGDswHXE",
+	"nY0F5kwIpYOmv7BozrksODfPevNN1mAj2VrjQXL8O8i5LqvFAtgcJiY25gpoljlb4o2X08ZYjEpupL3w",
+	"l1xtLHdAwcU9wtmiMeVyqkqSwloasI9Eg3Gfa9hI5MVnq4CgBi3R8Dl+waWrMG0UIdyKlITEAgxANuQm",
+	"w1J9wdPyuUEwTk3VWGdLYAxwNRAuRHpcU/ifDb4i/2xZWXA7lWM+5+1tIhhBuj04QKLDYcecnZ63cMGd",
+	"tdHChdTySTCR2xc8/bReIzEMEz8PPzr3yoC7/5snMZILwNu/djR2NSGifqPIyLs0rPAPPXuTgICss/+E",
+	"x3CXmUIUc0E9bfL78wufkuffhuXZTRvwc99uuuxhz572GoJoq0rayKUHWKcOvHs/fgNN9JoN+gyXtDW7",
+	"cF7q7KOL+TzHfyfzpfV7c2MZP2UnpZpVuqLbfRZ6GcekqCvCDLQBJIHikeBTJEcWm5a2N2b506OsO+Jr",
+	"m3na52X1vBbJZe2eyZmFgja2E/DUKvO0xgIrJ2oJcJEyBuKuFr4uW5crjolrZmylSOvMNqnS25CYKA4j",
+	"4c3OGlY/NnF/qsbV1kH4Naysu5/Ef3c8oYzVc9Opj2lnDw++fvhg/+E28Ue55WKrXEsQtL4uHJfxGLOv",
+	"X6HS7y7UCm2bpRHWhMM5bVSptIOYkfy1g/3fZRYKdtCP0bpc/EpSq7fv0Kr6wBQV7vGqEYvGOKqXch1k",
+	"TbAMTICx9OstviiEXauJgOgKVD1jZhpxtqxqzIKamWbeE418UunLU+zuLrczdNKzpTjhXxscFQcBywh7",
+	"cA2dBN8apGzCkzdQNcepE5xL1upYIXZPnBosD4lBmlxICPokP5QRVikqNaZkKWrlnGrsGMVMxgAERmGw",
+	"qk/DgqjvUFxWumT7VT9B3TkxbVRzYQCflJK7MzltCm9v4fghVIoqqZYicQPEiUux1kLY+8eNa4dtuqOg",
+	"Omj614hrxyltoLrfJNBKCC63tKHXYIpbgsufEsMJJfqZ9Y09nL20YiYb+GdhrK3O6qCjgGdiioGKUAm/",
+	"qZzzRUHhg2KfGgAZFUDfBYWMSkdgy0L5EmfEHKmqhEcWxPMFWpWmcVU9se6fDJ3f8nV9jVj3TzZxjSHz",
+	"2OMTC9rtQs6Z8Eki7u02yL+T56wxV1xBj4rSti9bj6e5WDbnqmCXDzxG4w4qLvBp6JGDzbGGrdhs5YxW",
+	"TS8EeJsmNHwtiyYR/XDFHLnjx7Zmwuz+rWyZu3LoHkvmkFI7oAV+UkSw/7Gv+c/F2rg7UWRtjSkT85GU",
+	"XF+hQWaUYANrdRXkVCpZAAQVELXwYfCN+is3Bl8hZPnYO7uhre/ffMPOdmoKDvXtBG5+TPr9VG2Lv6aI",
+	"8bmK0r+yHfH6YjhHT4LaP2G1/36jFrJqtiTFoaTCNaQh5oT9WmhxSIwIX9jg0YezzF4FYhIYZkMtIQtB",
+	"wMrK0mYDqplJopBQ4YTTnjSeFlxHCD5Ki4OOgN0EvrSA8VmHsKM+li9yBZou1ZpZJTVcgvBk5Qosp6u0",
+	"uNaVaS49WPoMWRumr2FQUrOei0fVGAheo0hkvdCHjwLS6r0r9kRPcKA2OrCel88saSs2V7UbpvRMyfIb",
+	"2tNf9U6+fRYVZ0Yz/disqtt/v1b0A8WNLhZKe/wT1TGymSZk1sFjwZRSlM1q0ix18XvRl+sUfaFjzWFW",
+	"BmIXyQLOGP0CrQUU6ZdCgXfC/fxRnMsK4+/SrUOGsbdWpx277W4z+/zbjPqp1/Q2BjPtAiFoVc0NHv04",
+	"qhB0Rdb16C1zfLe5wHGKHQgPf2EjtEujFqbpupFfOiusshZD44HtckAo4zSSCwS+p3pWtIzj8C0wO99w",
+	"DZwMkVqxnPEaS3uBsdgnlVO78TKneqvpbmNmCbzS4aNrAAv2Bc7ThNe10N8YaBrtGFK9S2OcT5AMrwf3",
+	"13aZOI9oiTnJMkusKdZYirXqK8wX2MwevRGgkDPY2XCo4VdfY5P7qCxWjlNlWojFenEo8QuGDIIAgg72",
+	"Q3HMiMtCanulGhsgTa8uTB1cQX1+FbcdtewVCEa0VkHAcrL/WOCPLUStzUK7U1juMFd9+lS953kHd4JH",
+	"Xx6L6lwbODpiKm3vYH4ebTqQuwOcRdiygUhod2tU6KkS+YoR+sjx6D5duPacY8u1QnVbh33LTdbyeWM8",
+	"+0DfKT17I+8pPIzVhHxjka+EDAlwqGmTBPKh8QGfh9MKUryZE5JUTOajdSuBT9SogyDs31LLd7KqwQXX",
+	"5zPlBRiOqLsVnNCp+aIAFYhr1PPQcaYUbk1F6I2vnuxhF8dsHG5QFzG697hi+gGcxU8UoJcWdaOnmJa9",
+	"x1f8ORzAQDfhCPI3ux3Cjf5mIhxPM3eJpYYeC6JpRNKr5cIm38xiaTAcU0KpslHiYH8/7uiwEER8ODnY",
+	"nOWJ+UPezEDpQipCD1dYU8WQtnGmlBayNAunyv8UJtQ56VYzerT/oNdRjn3flQsRG/9VnOU0rY1H7zfu",
+	"MPcb23M4+6119NwAz2JKuR0oFZ/mtiFit3KbAVcCZXZupS3iFA1pAoPPgMZ6vdP4mym9YhOGY51ZWGY7",
+	"lT4fd7K0Y3Gb/O0ET06SdKIMZiyzRb6TzoypldQ7ORhZHPgNKne35JCkBfImgEx215AjMTCn+tH+Ayb6",
+	"KO98YRMxrV0sO+/SvAWKv3uZZhBT/Vzck1uY5HAJJgsMs5b5HF2X0ce4Eur9VDH4HjgTCJYOBAP8K5YC",
+	"mlfOrfsrEwniljyTPWS4wfbFW5+WJV3UUrtb9Vfee/vLwfjxw4yDEvbm3NzjL2n83+FxuDPP5Y6Szf7v",
+	"ks2v5b8MF0HiyKT4Y3/z31hIuq/eL0zjtpoQQHdByyAYo9oI5mtg9GNh6lJZR/CXY66kiKZC71iEq1+r",
+	"K/T6eQ2IRiLO1LnUocIxf0lQAuS5XHMJnqnzJRjMRS2tE1RzrHrHJsxphM9M4saAu1RWyDNUYEF+kq4N",
+	"njaVNqnAHm5F4nDsUE2sHrEWK4+YqkxJj006DzPiLYXfa2NdbMNhDTU5l8DjqPYEPH+hZKkaUfz3Pdrh",
+	"e98Y64pQyAXnbGYzm8SJzCtrA5Dq2vt/kQsb38c9Eof73AZCQlB9nWQyUGqnxriTUIPHKuCxrP2jKyPj",
+	"Yn2Or9+SODzscVJ6d3gBgVx3eB790js8T+uaEegL4J51wbQKR6OglfrWlxNdqAbJeU8UU/uuSKna1Mu5",
+	"tqKg1osxFePDf9k6X5BJfVKV8IHPJtfVUHpqQDkofC2lyorCgVcdLQBYDvzxw4Jd92eVls3KH+89ES3W",
+	"UthFo2RpL5Ry7KBFrFw0P5hmvqylr4lYc2UhuTDWNWZx0Wsggxely+seI1y00Xik9HIObM9/ntp3wPrW",
+	"b1d48N472UDjCaN8gZ3835NX330zGre+e3ryj9Fbvn4H34Rm6pS7R1vevhF5NkcjWsZMiFL2OpxV9e91",
+	"u0krMlcaCK+NJ02u4o1C8KCqGbK+kit700J0uZt151pDiK/IZkDS4unCO/SBMzBpgnuGg2S48BB8G/ny",
+	"5iJEEjtqFyKCN+YLt9pWkeip0a7SS9WJ0/E3KwZYk5kxMkGO4qGIHbpxuT654XbDLo6pDGnBbLPyvApe",
+	"ZSZK1YA8zhyUHVVOFFAAsKAbvjbmEi6wgvDm/Gt74tsgsaALAuuYrkSlnWreSYKZgd4ZgA6B0oNhH7Yl",
+	"MYcyNvjBY/DjNxWRIm99DEvBQUXM8BfLBlfGaGVjUUYSjB7FuCheSw08E/XyAs25Rpaq3OgC6a/O9G9+",
+	"yf6AZm5nxJSplyp3n5y+eX787eTls6NXL16cPD8toi8IaDnSmNcTUcyKdbdYhF00ZqqAbCDKg6EEFo2a",
+	"qlLpqaKqNvGKht3VSpU2cZsX0k6LnGyIBnJvUMdwD9ICfP5/hXBivngXvtKheurwTJ1X5AJsei9cP9s+",
+	"j9TB/uHDrCO5I9DAXFoljVkP8OvG+gAea3i18IYDZV3f2HCZemQBaaeJJECfoN2dBIFXOMYXMLQgCHyn",
+	"rsJ3b+/EZf5brAm2Nqe/miusqUBVFpjpRdSM1F+qjVYYUcK8EA9U/rD0TAs6yM9nP5nLgDl8EsUkW0z9",
+	"M6x/9nFFxL8DKdyNfHjNqmq5ysQd+RAT1jYEkKOJgS0vqXhH4RpscZCaFfeWD8hfdgR1ibZcf/2QZLMk",
+	"6AX/bsaW2pyrWzPq35URE0f561gxsetyS51XK65Uo3z0/W8zgPFNxxLGhvwtJ28wIOFavC7RvQ/WbZ8o",
+	"i/J4P/5H9a7y5j0GQa20M0L9vJR1UAZYDE/FmKlZajcWfHGMBd8m+Jx8pxqOQsO0Dt9MDGVEVwcHdHC3",
+	"fDVZbxcFTdK2XRJfWC890bm9SgQpi/rTv4yZi0qPe1MpJCl4quFu/zP6jvsqEEkkV1m2uAkGOcnSp5mr",
+	"zmgwI+1KNiVd76wfBa1mg7/whPbrd52lG5xQGnSXge9JVFpIAXYqL9glYWtz40yzxyFrx1rIppEroWrC",
+	"yq+sz+0XBRHhjwdvizGRswcQPoCGKu2LWyJJi0u1IhKyCzWtZA2ut0ZOHcLmxlYrLUqzhGCmn5cGxdEf",
+	"vP47q1RdFl5BwXGLyllVz7j8FIuy7AIEewZlHHHoq5D8AI3WkmYmHX8Lds5mqdAgcMAaBV7K+M0+tNq2",
+	"WgYiRtNk8QyFuJIBugqGrFe04ig6nCxkc7mol+DtcE01hQYwHB8C3Si4OT7CNdj8UB0+aa40Huwxg8Yh",
+	"RnHTVO84DBo3tpSrxK3ByNK9pY5VXd5QR8PbidlXVCYC70Mq8p9gypJDrOOz86quq+Rs5xXKSrue6JHD",
+	"/VQeP9zHj14kPxiiVhzX1gT+LIMnQhD7p/wV2B8zC66nyoo5wO374PRTlKHSvFtlHXNqBogxVum++VEz",
+	"3a2gKXy1ZTp3rzcwW+1FAYNff9cbQHg5Pj9v1Dm5WvVyrhqMDVY1FySG0/trKA8k2yzPwtb1yzQnaA72",
+	"6RrpK0D+7O0EC5IuQdhH5ygj26Xhu/SVePkMH6SrEllz0qKYL60vT0hhneFOC55H8FBl8pJolCetGQ3J",
+	"yCCoFJ/uUdk4zt7gau/06uOTYNx4NIBRYv/tBW2VZ4RbDLjARhZxB4MgAzbtEIGUBZAxGJJ67+gWTjxu",
+	"xX/wRQy/oi9XLhZKNlCAhLAOK1+usuY0mp3STPpns0UQ0mhIuYOK+3fKY1tUvC0xJX34t6kA0tluz7Sn",
+	"jP1OyS1OaamdHRSZws+m8H4gkcoUXnJp0VyW86Gccld3SDXUxaakCp7DpwTA58K6hN3kb95eNytil4yG",
+	"kDS7tCDxn0l0gXitMy394cL6fYEOmFn1fi3JYby/vx8XeUieAz+MpuhWnKwMcbGludJ9+Qm0VneUn0CN",
+	"/xr5CTytjVT8285PcH5jB52KJPSOXrT3f6E/NmYoPKvs1OP7tcjb4xIHKkXudlXV3nJVcqJAFfPO7Tim",
+	"/fIjcpVE945Fqd5VU0Q8a6CZ6VRZy+nm6EWUfSlJ/kQkyUbeboSOtmTwfekS4aDsZgaiRnuDxw/zDMgv",
+	"HxvbqBG2e+Gu+8z7JBmRAh5wXSFoioMaktQmCvYjjBUM0JSOEL17UyC4399TIPpSIPzG6LiiO564Ldnx",
+	"oYtQWyIRGeBjj8DwF+XuhmD3fw0W/ZlkO+zGcrckNxyzjr81O+Ebc4WZuoiBYpwUZcKUtWFeks1E6COR",
+	"/kyEyCNjJoKczpXXxtqJCC4VLranIsh7/3r7IyUj3Hv7y+H4wcHWXASawd3mIuwqxez/LsX8erkIzC5N",
+	"w4k4Cc+8jixkFvf5Lh6EX5CKPfjFRXV+EYy2cIiMVmyr3xNP/dNoLaFHKiv+pRqDdz0feRZppL7EsoEr",
+	"USA2DwRMYwA2xEKXDeIiYfSix3KLwXsH+6RYeEELY7YJTB5ASyge0nfAYZfyjLWLGNdZZ5BCT82Cp7GN",
+	"jZxe+JnDkKA3cbZCtcUrRxH9NoT9AwesfO45IRLn7T5nq8FAJzTeF5DBpQZZgJxZjAYbiu7yyvQr3cMQ",
+	"gsm0TXUY0PbbNOvE6g5mEQ7f2UpIprRWjY5KJUd+FxuPWdxnX0ofD6AD6tgto6yr5jI4L6X3vPEdGv3j",
+	"HvID2QXnK0ot9vcO/h//sK+aCgbRMxWSZnLn8NT7ezrHcMBxidGKSRavD1lMvsJ4vvXAxc/qED1Z2hUv",
+	"Vd/Fir9C2QVbhQyx3/gB8nMNTsObm0Y3H5nWtXlR1aWo1TtVc0wcvrxmZcSL0DUKM+Qs6v1mFo0Gft9a",
+	"/iBS+Ulh4puxXlHCgfezHq/nG5C3SIsCbfUFVUSuZpR0QDkBMLoQw9aXQrB2Tp805sqqvqO6ToucKeXZ",
+	"wULi1Y5LtSdezSssUe+BxoAL0k89t+RSd+OUb8ND8kl5PnBpv0FS2ub3IIL7LACBiGz8JoMI1Sh1K6e0",
+	"wdiYoeIt4nF9YRHJF4D6atWAwIHBVBZsTV7cgBANStgB85SYK6ljnXA2d2sjFo05q9WcQjqwNXb72Rh9",
+	"Mq/00ikyCVY2/HyhCIgYc2fRrevLgWAQhZcGEPgrSJfYxZhgAewFDMJoxCyOkXCA3RuzErFbFlCrxkeY",
+	"VBqCh0CAtHvcUU/my6lf37sked9Hz31Gu/Rr+mhoBCm9+iEjxV4oyOryxoFhBHt/Ia0bRLXUeQIDp3QJ",
+	"FlSu4s/0GgGhMXnF+ryn/X3fQJpkY/FCKBFO2lvmSOS04qKCFlbeEk2xjhjZ9ROFOVQzUfiHlMbi8Xhn",
+	"mNksT0SvZYuQNl4aNPMYRJnOHifuD1YnVWNLsBTMOh9KdHjw8MuHXz14/PDLXzGmqLVCQ47Bb8vrg4cM",
+	"DsS2k7bpZKEpedCJOtwXtWzOga7PG7NckHR1YeqS8ZGTanXH4j/oh/+gSD1il18wwDC+2PLKj1nZZ5nO",
+	"NGt+IG9G8eirzThJz5Sx6I7vg/MRFPeI8b8MNUdD/AGuErtA4ApL8t+YfSslRmOXFH0NsPRzzBS6UOI/",
+	"aOb/keRDxh87SwGrMFfSLpsQ84rZDRyMzGfPZ4fqc58WS/j0wF/wSvPmm6y5/3vcvV2t/XevbtG4eo4k",
+	"kpxnrIRE/dtWs/yxQRcmTLys7CXTHuz+XM1Ns0qOb6e06A6SXVJpfNChTp6/Af5q/gL7RzKWO6S12M2m",
+	"GJZkop9SHMu71hrtVgEkeXcAruCGEJfY0LUqh8UN2MWpFDv96FXEkvn+O9USe5fu040riqVcJKI+kSEn",
+	"9hTr2nJuRxMC34IoTnUgyAYUahPkbrtPl9Dugptt52Sfl6P82uSX9ZR3zjEBHKjZTE2zRS5wdSlMHLXB",
+	"FoaBu2gQXASo5fj1yw21Fzcgr/pYwaFAxYiVEGdgs776X4viP9XaZnE9fg3P/DXO5u8e+rVqZ9fkA9iw",
+	"mi6byq2Q/pN9HB39+BYM0fjo91Y1/gusW4Mf3o5HVEi7z+aOAXXaJ4zgsyWJvaWZLuds11829ehodF8u",
+	"qvswnatKn99/d4DKFE+l2/ZrUlgR7zjU1cFLEZakUmkAZIQ07SrIe/HwejfWeCsyqodQ81bRqdS0Dyvs",
+	"YNGY80bO6Xu0/CS9+IyifJ6exvhJbERae2UaPyfq8Nu/n56GXmtzLqgiEDf9LAnozOWYUoQnZn2KPx0/",
+	"/ebP2BFp3kkz9FymgafeI4494MuyLBtlrQqZMhAd6bzVIGn0idTZJjdnK6Vl+2NYP1gLXTri4Mlfn3Ni",
+	"r8NC71ILn3MFhnfnlPb83JNBMHyttXby9294+TBXrEVVNKiIOollBBEFxSMrrqjSdtLVm2W+n2/Z9pm3",
+	"kSYN/JXsnn3EBPd0sm6hvE1YNtKG19/+QZ2JC2MuwW3bVGU4OTAnT/ylqitYBZo469sR15KrD6ysA4dE",
+	"0mms7bXe75PGXKqG94t6DsmcqfrMNYby0+LyMeu0trTOzFXjQ4T8OcIFwrPP5Vk5txT1NcoqhbmkJMIB",
+	"TxkK4UqudITr5XmlaXw8JwSH8KDG0oEU46p5OvpX71TTVGV2Bt+Y6SXzA0z1smqccofAd0BoExzy6qi7",
+	"im1pSd0k7hAbzXYGg3fmUmku6AiXAJ99dCWdoRut3dZ5pTNtHcdXxyAJQrZ5SplwI3VYEOZV9xA25loC",
+	"//O06CtuXF2YsLpXFzJlQMfwDt4n7+/BdWH0vZY8s6tI8Wjg098qd2Houj8ccN2fGvOt1HCiR4+GjOil",
+	"dqrRsqYXHgwSQL4zVyhOvL83l+/vnaEcebD/8KtHXz72X5qF0v6Xxw++evjh/z8A",
 }
 
 // GetSpecJSON returns the OpenAPI document of this package as JSON. Each call decompresses it.

@@ -30,6 +30,12 @@ func (h *handlers) RetryDeadLetters(ctx context.Context, r api.RetryDeadLettersR
 	return api.RetryDeadLetters200JSONResponse(out), err
 }
 
+// RepairDeadLetters implements repair_dead_letters.
+func (h *handlers) RepairDeadLetters(ctx context.Context, r api.RepairDeadLettersRequestObject) (api.RepairDeadLettersResponseObject, error) {
+	out, err := h.admin.Connectors.RepairDeadLetters(ctx, r.Name, *r.Body)
+	return api.RepairDeadLetters200JSONResponse(out), err
+}
+
 // DeleteDeadLetters implements delete_dead_letters.
 func (h *handlers) DeleteDeadLetters(ctx context.Context, r api.DeleteDeadLettersRequestObject) (api.DeleteDeadLettersResponseObject, error) {
 	out, err := h.admin.Connectors.RemoveDeadLetters(ctx, string(r.Kind), r.Name, *r.Body, false)

@@ -573,7 +573,7 @@ var (
 	DeadLetters = declare("dead_letters", Definition{
 		Severity: Warning, Title: "{subject} has dead letters",
 		Logged: true, QuotesRemoteError: true, Page: "connectors",
-		Cause:  "A bridge, web hook, sink or rule has dead letters. Retry or delete them.",
+		Cause:  "A bridge, web hook, sink or rule has dead letters. Fix the cause, and then retry or repair them.",
 		Advice: "[Dead letters](../guides/dead-letters.md)",
 	})
 	OutboxDrops = declare("outbox_drops", Definition{

@@ -75,6 +75,8 @@ type Evaluator struct {
 	stack    []Value       // the arguments of the calls in progress
 	earlier  []Member      // the columns of the list that is being evaluated; undefined paths fall through them
 	scope    []Member      // the finished columns and the element, which hide the input's fields
+
+	found, missed FieldSet // see SelectedFields
 }
 
 // ErrSlow means that a statement must be run again without Evaluator.Quick or Evaluator.Allowance.
@@ -118,6 +120,7 @@ func (e *Evaluator) Run(s *Statement) (rows []Value, err error) {
 		}
 	}()
 	e.s, e.usedJQ, e.stack, e.scope = s, false, e.stack[:0], nil
+	e.found, e.missed = 0, 0
 	e.begin(cmp.Or(e.Budget, MaxWork+payloadAllowance*len(e.payload.s)))
 	columns, last := e.selectColumns(s.columns)
 	e.scope = columns
@@ -199,7 +202,11 @@ func (e *Evaluator) selectColumns(columns []column) (row []Member, last Value) {
 		if c := &columns[i]; c.value == nil {
 			e.earlier = e.addAll(e.earlier)
 		} else {
-			last = c.value.eval(e)
+			if last = c.value.eval(e); last.Kind() == Undefined {
+				e.missed |= c.bit
+			} else {
+				e.found |= c.bit
+			}
 			e.earlier = c.target.write(e, e.earlier, last)
 		}
 	}

@@ -43,6 +43,8 @@ type Statement struct {
 	// Mistakes describes the expressions that can never work, each with the right spelling.
 	Mistakes []string
 
+	fields        []string // by their bit in a FieldSet
+	ownNames      []string // see IsOwnName
 	columns, do   []column
 	where, incase expr // nil if absent
 	// partialPayload is set if the columns write to "payload" only by selecting parts of it without an alias. Such
@@ -68,6 +70,7 @@ type column struct {
 	value   expr
 	target  *path
 	aliased bool
+	bit     FieldSet // 0 unless the value is a plain field
 }
 
 // Compile compiles a statement. Its error is a *[SyntaxError].
@@ -139,16 +142,31 @@ func (p *parser) statement() {
 	for _, read := range p.reads {
 		s.Reads = append(s.Reads, read.text)
 		name := UnknownName{read.text, read.kind == tokenQuoted}
-		meansNoValue := !name.Quoted && (strings.EqualFold(name.Name, "null") || strings.EqualFold(name.Name, "undefined"))
-		if !meansNoValue && !p.canHaveValue(read) && !slices.Contains(s.UnknownNames, name) {
+		if (name.Quoted || !meansNoValue(name.Name)) && !p.canHaveValue(read) && !slices.Contains(s.UnknownNames, name) {
 			s.UnknownNames = append(s.UnknownNames, name)
 		}
 	}
+	for i, alias := range p.aliases {
+		if first := slices.Index(s.Reads, alias); first >= 0 && p.reads[first].start > p.aliasStarts[i] && !p.isGiven(alias) {
+			s.ownNames = append(s.ownNames, alias)
+		}
+	}
+	s.numberFields()
 	s.partialPayload = !slices.ContainsFunc(s.columns, func(c column) bool { return c.aliased && c.target.root == payloadField })
 	if s.Dialect == 3 {
 		p.checkColumnNames()
 		s.narrowTopics()
 	}
+}
+
+func meansNoValue(name string) bool {
+	return strings.EqualFold(name, "null") || strings.EqualFold(name, "undefined")
+}
+
+// IsOwnName reports whether a name stands for one of the statement's columns, or for no value. A run may still ask its input for
+// such a name, but does not expect a field.
+func (s *Statement) IsOwnName(name string) bool {
+	return meansNoValue(name) || slices.Contains(s.ownNames, name)
 }
 
 func (p *parser) columns() (list []column) {

@@ -248,7 +248,7 @@ func (b *bridge) declareDestination(p plan, synced bool) {
 			b.note.setHistory(history{Version: noVersion})
 		}
 	case b.settings != nil:
-		b.queue.SendTo(outbox.Destination{Digest: b.settings.Destination, Deletion: b.deletion})
+		b.queue.SendTo(outbox.Destination{Digest: b.settings.Destination, Address: redactAddress(b.settings.address), Deletion: b.deletion})
 	case synced && p.Destination != "":
 		b.queue.SendTo(outbox.Destination{Digest: p.Destination, Deletion: b.deletion})
 	}

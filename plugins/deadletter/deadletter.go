@@ -1,5 +1,5 @@
 // Package deadletter stores the messages that the remote system of a connector did not accept, and lets an operator list,
-// retry and delete them.
+// retry, repair and delete them.
 //
 // A dead letter is a message in a second outbox of its connector, so it is persisted, replicated, adopted and backed up
 // like a queued message. A user property in front of the message's own properties records why it is there.
@@ -42,6 +42,8 @@ type header struct {
 	Expiry *uint32    `json:"expiry,omitempty"`
 	// RetryID is the ID with which the row of a sink is queued again. The dead letters of release 0.11.0 and earlier ones lack it.
 	RetryID string `json:"retry_id,omitempty"`
+	// The dead letters of rules, and those of release 0.13.0 and earlier ones, have no destination.
+	Destination
 }
 
 // RetryIDs assigns the IDs with which the rows of a sink are retried. The zero value is ready for use.
@@ -78,8 +80,8 @@ func (r *RetryIDs) assign(id string) string {
 
 // New returns the form in which m is stored as a dead letter. reason must not contain secrets. ids may be nil unless m is
 // the row of a sink.
-func New(m engine.Message, reason string, ids *RetryIDs) *engine.Message {
-	h := header{ID: rand.Text()[:16], At: time.Now().UTC(), Reason: reason[:min(len(reason), maxReason)], QoS: m.QoS}
+func New(m engine.Message, reason string, to Destination, ids *RetryIDs) *engine.Message {
+	h := header{ID: rand.Text()[:16], At: time.Now().UTC(), Reason: reason[:min(len(reason), maxReason)], QoS: m.QoS, Destination: to}
 	if m.HasExpiry {
 		h.Expiry = new(m.Expiry)
 	}
@@ -107,15 +109,17 @@ func open(x engine.OutboxEntry) (h header, m engine.Message) {
 	return h, m
 }
 
-// idOf returns the ID that open finds. A search reads millions, so it avoids decoding the whole header.
-func idOf(x engine.OutboxEntry) string {
+// identify returns the ID and the time that open finds. A search reads millions, so it avoids decoding the whole header.
+func identify(x engine.OutboxEntry) (id string, at time.Time) {
 	value, _, _ := cutUserProperty(x.Properties, headerProperty)
 	if rest, ok := bytes.CutPrefix(value, []byte(`{"id":"`)); ok {
-		id, _, _ := bytes.Cut(rest, []byte(`"`))
-		return string(id)
+		id, rest, _ := bytes.Cut(rest, []byte(`","at":"`))
+		if text, _, _ := bytes.Cut(rest, []byte(`"`)); at.UnmarshalText(text) == nil {
+			return string(id), at
+		}
 	}
 	h, _ := open(x)
-	return h.ID
+	return h.ID, h.At
 }
 
 // cutUserProperty removes the first property if it is the named user property.

@@ -46,8 +46,8 @@ type block struct {
 const blockSize = 256
 
 func keyOf(x engine.OutboxEntry) string {
-	h, _ := open(x)
-	return (&Letter{ID: h.ID, At: h.At}).Key()
+	id, at := identify(x)
+	return (&Letter{ID: id, At: at}).Key()
 }
 
 // extend indexes the dead letters that have arrived since its last call. An error leaves what it has done.
@@ -116,30 +116,33 @@ func (ix *index) list(ctx context.Context, dead *engine.Outbox, after string, li
 		key string
 		Letter
 	}
-	var found []keyed
-	end := "" // once the page is full: the first key that it has no room for
+	var found []keyed // sorted
+	size := 0         // of found
+	end := ""         // once the page is full: the first key that it has no room for
+	sizeOf := func(k *keyed) int { return len(k.Payload) + len(k.Topic) }
 	for _, b := range candidates {
 		if more && b.lowest > end {
 			break
 		}
 		isEmpty := true
 		err := b.read(ctx, dead, func(x engine.OutboxEntry) {
-			d := describe(x)
-			if key := d.Key(); key > after && (!more || key < end) {
-				found = append(found, keyed{key, d})
-			}
 			isEmpty = false
+			key := keyOf(x)
+			if key <= after || more && key >= end { // describing it would decode and copy its payload
+				return
+			}
+			i, _ := slices.BinarySearchFunc(found, key, func(k keyed, key string) int { return strings.Compare(k.key, key) })
+			found = slices.Insert(found, i, keyed{key, describe(x)})
+			size += sizeOf(&found[i])
+			for last := len(found) - 1; last > 0 && (last >= limit || size-sizeOf(&found[last]) >= maxPage); last-- {
+				size, end, more = size-sizeOf(&found[last]), found[last].key, true
+				found = found[:last]
+			}
 		})
 		if err != nil {
 			return nil, false, err
 		} else if isEmpty {
 			b.count = 0
-		}
-		slices.SortFunc(found, func(a, b keyed) int { return strings.Compare(a.key, b.key) })
-		for i, size := 0, 0; i < len(found); i++ {
-			if size += len(found[i].Payload) + len(found[i].Topic); i+1 < len(found) && (i+1 >= limit || size >= maxPage) {
-				found, end, more = found[:i+1], found[i+1].key, true
-			}
 		}
 	}
 	for _, k := range found {

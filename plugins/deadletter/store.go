@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/longlock"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -28,6 +28,7 @@ type Store struct {
 	format  func(kind string, m *engine.Message)
 	log     *slog.Logger
 	indexes indexes
+	moves   longlock.Mutex // serializes retries, repairs and deletions, so that two requests do not both queue the same dead letter
 }
 
 // NewStore returns the dead letters in the outboxes of e. format makes a copy of one readable, as [plugins.Set.FormatDeadLetter] does.
@@ -47,6 +48,9 @@ type Letter struct {
 	Size           int    // of the complete payload
 	Rule           string // sinks only
 	Input          []byte // sinks only
+
+	Destination      string `json:",omitempty"` // an address
+	OtherDestination bool   `json:",omitempty"` // the connector has been deleted and created with another one
 }
 
 // Key orders dead letters by time, across nodes.
@@ -74,22 +78,31 @@ func (s *Store) List(ctx context.Context, kind, name, after string, limit int) (
 	if err != nil {
 		return page, err
 	}
+	lineage := s.lineageOf(kind, name)
 	page.Items, page.More, err = s.indexes.of(dead).list(ctx, dead, after, limit, func(x engine.OutboxEntry) Letter {
-		return s.describe(kind, x)
+		return s.describe(kind, x, lineage)
 	})
 	page.Total = dead.Info().Len
 	return page, err
 }
 
-func (s *Store) describe(kind string, x engine.OutboxEntry) Letter {
+func (s *Store) lineageOf(kind, name string) Lineage {
+	if queue := s.engine.FindOutbox(plugins.QueueName(kind, name)); queue != nil {
+		return ReadLineage(queue)
+	}
+	return Lineage{}
+}
+
+func (s *Store) describe(kind string, x engine.OutboxEntry, lineage Lineage) Letter {
 	h, m := open(x)
 	s.format(kind, &m)
 	d := Letter{
 		ID: h.ID, Reason: h.Reason, At: h.At, ReceivedAt: m.At, From: m.From, QoS: int(m.QoS), Retain: m.Retain,
 		Payload: bytes.Clone(m.Payload[:min(len(m.Payload), maxPayload)]), Size: len(m.Payload),
+		Destination: h.Address, OtherDestination: lineage.excludes(&h),
 	}
 	switch properties := packet.Properties(m.Properties); kind {
-	case plugins.KindBridge, plugins.KindRule:
+	case plugins.KindBridge, plugins.KindRule, plugins.KindWebHook:
 		d.Topic = m.Topic
 	case plugins.KindSink:
 		d.Input = bytes.Clone(properties.CorrelationData())
@@ -107,17 +120,16 @@ func (s *Store) describe(kind string, x engine.OutboxEntry) Letter {
 	return d
 }
 
-// moves serializes retries and deletions, so that two requests do not both queue the same dead letter.
-var moves sync.Mutex
-
-// eachSelected calls handle with batches of the dead letters that have the given IDs, or of all if ids is nil.
-func eachSelected(ctx context.Context, dead *engine.Outbox, ids []string, handle func([]engine.OutboxEntry) error) error {
+// eachSelected calls handle with batches of the dead letters that have the given IDs, or of all if ids is nil. It begins behind the
+// sequence number after.
+func eachSelected(ctx context.Context, dead *engine.Outbox, ids []string, after uint64, handle func([]engine.OutboxEntry) error) error {
 	ids = slices.Clone(ids)
 	slices.Sort(ids)
-	for batch, err := range dead.Batches(ctx, 0) {
+	for batch, err := range dead.Batches(ctx, after) {
 		if ids != nil {
 			batch = slices.DeleteFunc(batch, func(x engine.OutboxEntry) bool {
-				i, selected := slices.BinarySearch(ids, idOf(x))
+				id, _ := identify(x)
+				i, selected := slices.BinarySearch(ids, id)
 				if selected {
 					ids = slices.Delete(ids, i, i+1)
 				}
@@ -154,17 +166,17 @@ func (s *Store) Delete(ctx context.Context, kind, name string, ids []string) (n 
 	if err != nil {
 		return 0, err
 	}
-	moves.Lock()
+	s.moves.Lock()
 	if ids == nil {
 		n = dead.Purge()
 	} else {
-		err = eachSelected(ctx, dead, ids, func(batch []engine.OutboxEntry) error {
+		err = eachSelected(ctx, dead, ids, 0, func(batch []engine.OutboxEntry) error {
 			removed, err := removeEntries(ctx, dead, batch)
 			n += removed
 			return err
 		})
 	}
-	moves.Unlock()
+	s.moves.Unlock()
 	if n == 0 {
 		return 0, err
 	}
@@ -175,18 +187,17 @@ func (s *Store) Delete(ctx context.Context, kind, name string, ids []string) (n 
 // ErrQueueFull means that dead letters were not retried because they would displace queued messages.
 var ErrQueueFull = errors.New("the queue is full; retry the remaining dead letters when it is shorter")
 
-// Retry moves the dead letters with the given IDs, or all if ids is nil, to the end of the connector's queue.
-// It returns how many it has moved, even with an error. The error is plugins.ErrNoConnector, ErrQueueFull or that of the message
-// store.
-func (s *Store) Retry(ctx context.Context, kind, name string, ids []string) (n int, err error) {
+// Retry moves the dead letters with the given IDs, or all if ids is nil, to the end of the connector's queue. Those that were meant for
+// another destination stay, with an error, unless toNewDestination is set. It returns how many it has moved, even with an error. The other errors are
+// plugins.ErrNoConnector, ErrQueueFull and that of the message store.
+func (s *Store) Retry(ctx context.Context, kind, name string, ids []string, toNewDestination bool) (n int, err error) {
 	dead, err := s.findOutbox(kind, name)
 	if err != nil {
 		return 0, err
 	}
 	queue := s.engine.Outbox(plugins.QueueName(kind, name))
 	var missing RetryIDs // for the dead letters that have none
-	requeue := func(x engine.OutboxEntry) error {
-		h, m := open(x)
+	requeue := func(h header, m engine.Message) error {
 		m.QoS = max(m.QoS, 1) // with QoS 0, a restart would lose it
 		if _, rest, ok := cutUserProperty(m.Properties, RowID); ok && kind == plugins.KindSink {
 			if h.RetryID == "" {
@@ -199,18 +210,29 @@ func (s *Store) Retry(ctx context.Context, kind, name string, ids []string) (n i
 		}
 		return queue.Transfer(&m)
 	}
-	moves.Lock()
-	defer moves.Unlock()
-	err = eachSelected(ctx, dead, ids, func(batch []engine.OutboxEntry) (err error) {
-		for i := range batch {
-			if err = requeue(batch[i]); err != nil {
-				batch = batch[:i]
+	s.moves.Lock()
+	defer s.moves.Unlock()
+	var errOther error
+	err = eachSelected(ctx, dead, ids, 0, func(batch []engine.OutboxEntry) (err error) {
+		lineage, moved := ReadLineage(queue), batch[:0]
+		for _, x := range batch {
+			h, m := open(x)
+			if !toNewDestination && lineage.excludes(&h) {
+				if errOther == nil {
+					errOther = fmt.Errorf("the others were queued for %s, before the connector was deleted; to send them, %s", describeOther(&h), adviceOnOther)
+				}
+				continue
+			}
+			if err = requeue(h, m); err != nil {
 				break
 			}
-			n++
+			moved = append(moved, x)
 		}
-		_, removeErr := removeEntries(ctx, dead, batch)
+		if n += len(moved); len(moved) == 0 {
+			return err
+		}
+		_, removeErr := removeEntries(ctx, dead, moved)
 		return cmp.Or(removeErr, err, queue.AwaitPaging(ctx))
 	})
-	return n, err
+	return n, cmp.Or(err, errOther)
 }

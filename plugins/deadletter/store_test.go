@@ -29,7 +29,7 @@ func TestDeadLettersAreListedByTime(t *testing.T) {
 	s, dead := NewStore(e, func(string, *engine.Message) {}, log), e.Outbox(QueueOf("bridge/b"))
 	var letters []*engine.Message
 	for i := range 3000 {
-		letters = append(letters, New(engine.Message{Topic: "t", Payload: fmt.Append(nil, i)}, "why", nil))
+		letters = append(letters, New(engine.Message{Topic: "t", Payload: fmt.Append(nil, i)}, "why", Destination{}, nil))
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	list := func() (ids []string) {

@@ -21,6 +21,7 @@ import (
 type action struct {
 	Action
 	sink              *sink.Sink // nil in a trial
+	sharesSink        bool       // another action of the rule has the same sink
 	republish         *republisher
 	succeeded, failed atomic.Int64
 }
@@ -125,7 +126,7 @@ func staysInTenant(from *engine.Message, to string) bool {
 // message builds the message for a row.
 func (p *republisher) message(in *input, row rulesql.Row) (*engine.Message, error) {
 	if p.checksValues {
-		if err := p.checkMissing(row); err != nil {
+		if err := sink.CheckMissing(p.topic.Parts(), p.payload.Parts(), row); err != nil {
 			return nil, err
 		}
 	}
@@ -146,26 +147,6 @@ func (p *republisher) message(in *input, row rulesql.Row) (*engine.Message, erro
 		return nil, err
 	}
 	return m, p.setOptions(m, cmp.Or(in.m, &engine.Message{}), row)
-}
-
-// checkMissing returns an error if the topic or the whole payload would stand for a value that the row lacks. A missing value within a
-// longer payload is tolerated, because a lost alarm is worse than an odd word.
-func (p *republisher) checkMissing(row rulesql.Row) error {
-	for _, part := range p.topic.Parts() {
-		switch v := part.Value(row); {
-		case v.Kind() <= rulesql.Null:
-			return fmt.Errorf("${%s} in the topic has no value", part.Name)
-		case v.IsInvented():
-			return fmt.Errorf("${%s} in the topic is made from a missing value: give that a default with coalesce", part.Name)
-		}
-	}
-	if parts := p.payload.Parts(); len(parts) == 1 && parts[0].Name != "." {
-		v := parts[0].Value(row)
-		if v.Kind() == rulesql.Undefined || v.IsInvented() && v.Str() == "undefined" {
-			return fmt.Errorf("${%s}, which is the whole payload, has no value", parts[0].Name)
-		}
-	}
-	return nil
 }
 
 func (p *republisher) checkTopic(name string, t *rulesql.Template) error {

@@ -275,7 +275,7 @@ func (b *Backfill) queue(d *engine.Derivation, r *rule, in *recordedInput) bool 
 			if b.Paused = r.busySink(); b.Paused != "" {
 				return false
 			}
-			switch err := a.sink.PutRecorded(in.sinkRow(r, a, rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}, i), d); {
+			switch err := a.sink.PutRecorded(in.sinkRow(r, a, rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}, i, len(in.rows)), d); {
 			case err == nil:
 				b.Rows++
 			case lacksRoom(err):

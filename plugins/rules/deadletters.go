@@ -151,6 +151,7 @@ func (in *input) restore(r *rule, stored *engine.Message) error {
 		in.m = &engine.Message{
 			Topic: topic, Payload: []byte(row.Member("payload").Str()), Properties: stored.Properties, Retain: stored.Retain,
 			QoS: packet.QoS(row.Member("qos").Int()), From: in.client.ClientID, At: in.at,
+			Username: row.Member("username").Str(), HasUsername: row.Member("username").Kind() == rulesql.String, Dup: row.Member("flags").Member("dup").Bool(),
 		}
 		if row.Has("from_clientid") {
 			in.m.From = row.Member("from_clientid").Str()

@@ -40,6 +40,8 @@ type result struct {
 	rule *rule
 	rows []rulesql.Value
 	err  error
+
+	found, missed rulesql.FieldSet
 }
 
 var executions = sync.Pool{New: func() any { return new(execution) }}
@@ -182,6 +184,7 @@ func (x *execution) attempt(d *engine.Derivation, rules []*rule, quick bool, all
 			continue
 		default:
 			res.rows, res.err = x.evaluator.Run(r.statement)
+			res.found, res.missed = x.evaluator.SelectedFields()
 		}
 		// A republished message cannot be offloaded on its own.
 		republishes := quick && r.republishes && len(res.rows) > 0
@@ -225,6 +228,9 @@ func (x *execution) tally() (temporary error) {
 	for _, res := range all {
 		r := res.rule
 		r.stats.matched.Add(1)
+		if res.err == nil {
+			r.selected.note(res.found, res.missed)
+		}
 		switch {
 		case r.trial != nil:
 			x.rule, x.evaluator.UndefinedAsText = r.Name, r.UndefinedAsText
@@ -273,7 +279,7 @@ func (x *execution) actOn(d *engine.Derivation, res result, republish bool) erro
 			if (a.republish != nil) != republish || !x.retry.includes(step, steps) {
 				continue
 			}
-			switch err := x.perform(d, r, a, rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}, i); {
+			switch err := x.perform(d, r, a, rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}, i, len(res.rows)); {
 			case err == nil:
 				a.succeeded.Add(1)
 			case err == errOwnMessage, err == sink.ErrLoop:
@@ -302,10 +308,10 @@ func lacksRoom(err error) bool {
 // errOwnMessage means that a republish action was skipped to prevent a loop. That is not a failure.
 var errOwnMessage = errors.New("the message comes from a rule, and republishing it could cause a loop")
 
-func (x *execution) perform(d *engine.Derivation, r *rule, a *action, row rulesql.Row, index int) error {
+func (x *execution) perform(d *engine.Derivation, r *rule, a *action, row rulesql.Row, index, rows int) error {
 	switch {
 	case a.sink != nil:
-		return a.sink.Put(x.sinkRow(r, a, row, index), d)
+		return a.sink.Put(x.sinkRow(r, a, row, index, rows), d)
 	case a.republish != nil:
 		if d.Involves(r.Name) || x.concernsRepublished() {
 			return errOwnMessage
@@ -329,7 +335,8 @@ func (in *input) concernsRepublished() bool {
 	return in.event != rulesql.MessagePublish && in.m != nil && in.e.current.Load().rules[in.m.From] != nil
 }
 
-func (in *input) sinkRow(r *rule, a *action, row rulesql.Row, index int) sink.Row {
+// sinkRow returns the row with the given index among the rows of the input.
+func (in *input) sinkRow(r *rule, a *action, row rulesql.Row, index, rows int) sink.Row {
 	out := sink.Row{Row: row, Rule: r.Name, ClientID: in.client.ClientID, Time: in.at, JSON: r.jsonColumns, Body: a.Body, Index: index}
 	if !in.recorded { // a recorded input waits for room instead
 		out.Tenant = in.tenant()
@@ -337,6 +344,10 @@ func (in *input) sinkRow(r *rule, a *action, row rulesql.Row, index int) sink.Ro
 	if m := in.m; m != nil {
 		out.Topic, out.Input, out.Durable = m.Topic, m.Payload, in.event == rulesql.MessagePublish && m.QoS > 0
 		out.Properties = m.Properties
+		if in.event == rulesql.MessagePublish && !in.fromSource {
+			out.Message = m
+		}
 	}
+	out.IsOnly = rows == 1 && !a.sharesSink
 	return out
 }

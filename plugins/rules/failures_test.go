@@ -68,7 +68,7 @@ func TestMissingValueInATopic(t *testing.T) {
 	r.SQL = `SELECT payload.place AS room FROM "in"`
 	b.store(r)
 	before := b.stats("r").Actions[2].Succeeded
-	_, err := b.letters().Retry(t.Context(), plugins.KindRule, "r", nil)
+	_, err := b.letters().Retry(t.Context(), plugins.KindRule, "r", nil, false)
 	testkit.Must(t, err)
 	b.sub.Want("out/hall/door", "x")
 	b.sub.WantNothing("a retry repeats only the failed action")

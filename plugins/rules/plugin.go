@@ -209,6 +209,7 @@ func (e *Engine) maintain(now time.Time) {
 	s := e.current.Load()
 	for _, r := range s.rules {
 		r.stats.sample(now)
+		r.selected.advance(now)
 	}
 	e.setAlarms(s.alarms(now))
 }
@@ -385,6 +386,24 @@ func (e *Engine) Sinks() []SinkInfo {
 func (e *Engine) Sink(name string) (SinkInfo, bool) {
 	s, ok := e.current.Load().sinks[name]
 	return s, ok
+}
+
+// CheckSinkFiles reads the certificate files of sinks without connecting, and returns the errors. Relative file names are resolved as in cfg. stored
+// has the definitions of the sinks that cfg does not have, by name.
+func CheckSinkFiles(cfg *config.Config, stored map[string][]byte) (errs []error) {
+	all := sink.FromConfig(cfg)
+	for name, text := range stored {
+		var def Sink
+		if all[name] == nil && !strings.HasPrefix(name, ConnectorPrefix) && json.Unmarshal(text, &def) == nil {
+			all[name] = def.Settings
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if err := sink.CheckFiles(cfg, all[name]); err != nil {
+			errs = append(errs, fmt.Errorf("sink %s: %w", name, err))
+		}
+	}
+	return errs
 }
 
 // Probe checks that a sink could write a row, and writes none. The warning, if any, says why it may not store what the device sent.

@@ -24,6 +24,7 @@ type rule struct {
 	actions   []*action
 	trial     *trial // set for a trial, whose actions are not carried out
 	stats     *stats
+	selected  selectedFields
 
 	jsonColumns string        // see sink.Row.JSON
 	queue       *outbox.Queue // nil unless the rule stores dead letters, uses jq or has sources
@@ -52,6 +53,11 @@ func compile(def Rule) (*rule, error) {
 		compiled, err := compileAction(r, a)
 		if err != nil {
 			return nil, fmt.Errorf("action %d: %w", i+1, err)
+		}
+		for _, other := range r.actions {
+			if a.Type == ActionSink && other.Sink == a.Sink {
+				other.sharesSink, compiled.sharesSink = true, true
+			}
 		}
 		r.actions, r.republishes = append(r.actions, compiled), r.republishes || compiled.republish != nil
 	}

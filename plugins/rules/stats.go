@@ -54,6 +54,9 @@ type Stats struct {
 	Rates
 	Problem string    `json:",omitempty"`
 	Errors  []Failure `json:",omitempty"`
+	// Recent counts the recent inputs, but no more than are needed, and Missing has the selected fields that all of them have lacked.
+	Recent  int      `json:",omitempty"`
+	Missing []string `json:",omitempty"`
 }
 
 // ActionStats counts the rows of one action.
@@ -126,6 +129,9 @@ func (e *Engine) Stats(name string) map[string]Stats {
 		out := Stats{
 			Matched: s.matched.Load(), Passed: s.passed.Load(), Failed: s.failed.Load(), Rows: s.rows.Load(), Refused: s.refused.Load(),
 			Problem: set.problemOf(r),
+		}
+		if recent, missing := r.selected.report(); recent > 0 {
+			out.Recent, out.Missing = recent, r.statement.FieldNames(missing)
 		}
 		if q := e.findQueue(r.Name); q != nil { // dead letters remain after the rule has stopped keeping new ones
 			queue := q.Describe(e.env.Config)

@@ -187,7 +187,7 @@ func (x *execution) preview(r *rule, a *action, row rulesql.Row, warn func(strin
 			checkPlaceholders(value)
 		}
 		checkPlaceholders(a.Body)
-		return sink.Preview(s.Settings, x.sinkRow(r, a, row, 0))
+		return sink.Preview(s.Settings, x.sinkRow(r, a, row, 0, 1))
 	case ActionRepublish:
 		checkPlaceholders(a.Topic + " " + a.Payload + " " + a.QoS + " " + a.Retain)
 		m, err := a.republish.message(&x.input, row)

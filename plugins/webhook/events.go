@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
@@ -12,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 // body is the JSON body of an event. The embedded parts that an event does not have are nil.
@@ -185,6 +187,21 @@ func (w *webHook) put(b body, m *engine.Message) error {
 		Topic: fmt.Sprintf("%s%x/%s-%d", eventTopic, hash.Sum64(), w.idPrefix, number), QoS: 1,
 		Payload: bytes.TrimSpace(text.Bytes()),
 	}, cause)
+}
+
+// formatDeadLetter gives a queued event the topic and the client that its body names.
+func formatDeadLetter(kind string, m *engine.Message) {
+	if kind != plugins.KindWebHook {
+		return
+	}
+	var event struct {
+		Topic     string `json:"topic"`
+		From      string `json:"from_client_id"`
+		ClientID  string `json:"client_id"`
+		ClientID4 string `json:"clientid"`
+	}
+	_ = json.Unmarshal(m.Payload, &event) // a damaged event is listed without them
+	m.Topic, m.From = event.Topic, cmp.Or(event.From, event.ClientID, event.ClientID4)
 }
 
 // share returns the option that names the group of a shared subscription.

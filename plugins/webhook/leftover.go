@@ -11,6 +11,13 @@ import (
 // digestOf identifies a URL as the destination of the queue.
 func digestOf(u *url.URL) string { return outbox.Digest(u.Scheme + "://" + u.Host + u.RequestURI()) }
 
+// addressOf returns a URL without its path, which is often a secret.
+func addressOf(u *url.URL) string { return u.Scheme + "://" + u.Host }
+
+func destinationOf(u *url.URL) outbox.Destination {
+	return outbox.Destination{Digest: digestOf(u), Address: addressOf(u)}
+}
+
 // leftover is the queue of a web hook that is not loaded.
 type leftover struct {
 	outbox.Leftovers

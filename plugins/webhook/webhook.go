@@ -33,7 +33,8 @@ func Descriptor() plugins.Descriptor {
 		ServerKeys:  []string{urlKey},
 		SentSecrets: []string{"web.hook.headers.$name"},
 
-		NoAccessControl: true,
+		FormatDeadLetter: formatDeadLetter,
+		NoAccessControl:  true,
 	}
 }
 
@@ -89,7 +90,7 @@ func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 		return err
 	}
 	w.current.Store(s)
-	w.queue.SendTo(outbox.Destination{Digest: digestOf(s.url)})
+	w.queue.SendTo(destinationOf(s.url))
 	w.queue.Limit(cfg.Int("web.hook.queue.max_len"), outbox.MaxBytes(cfg, "web.hook.queue"))
 	w.queue.ConfigureDeadLetters(cfg, "web.hook")
 	for event, hooks := range w.hooks() { // an event without rules gets no hook, so it costs nothing
@@ -126,7 +127,7 @@ func (w *webHook) syncSender() {
 	if w.queue.HasOldMessages() || w.finished {
 		return
 	}
-	w.queue.SendTo(outbox.Destination{Digest: digestOf(w.current.Load().url)}) // the URL may have changed while old events were set aside
+	w.queue.SendTo(destinationOf(w.current.Load().url)) // the URL may have changed while old events were set aside
 	var r record
 	outbox.Read(w.env.Store).Get(name, &r)
 	if s := w.sender.Load(); s != nil && (r.Stopped || s.settings != w.current.Load()) {
@@ -163,7 +164,7 @@ func (w *webHook) Connectors() []plugins.Connector {
 	s := w.current.Load()
 	c := w.queue.Describe(s.config)
 	c.Kind, c.Name, c.State = plugins.KindWebHook, name, w.queue.State(plugins.StateRunning)
-	c.Address = s.url.Scheme + "://" + s.url.Host // without the path, which is often a secret
+	c.Address = addressOf(s.url)
 	if sender := w.sender.Load(); sender == nil {
 		c.State = plugins.StateStopped
 	} else if sender.Outage() != nil {

@@ -30,6 +30,7 @@ func New(c *admin.Cluster, letters *deadletter.Store) *Service {
 	s := &Service{cluster: c}
 	s.answerConnectors(c.Queries)
 	s.answerDeadLetters(c.Queries, letters)
+	s.answerRepairs(c.Queries, letters)
 	s.answerBridges(c.Queries)
 	return s
 }

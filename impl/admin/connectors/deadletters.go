@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -20,6 +21,9 @@ const (
 	askRemoveDeadLetters admin.Query[deadLetterCommand, deadLetterResult] = "connector.dead_letters.remove"
 )
 
+// listTimeout is how long a node that still answers other calls may take for a page. Its first one since a start reads all its dead letters.
+const listTimeout = 13 * time.Second
+
 type deadLetterQuery struct {
 	Kind, Name, After string
 	Limit             int
@@ -30,6 +34,8 @@ type deadLetterCommand struct {
 	Kind, Name string
 	IDs        []string // nil for all
 	Retry      bool
+	// ToNewDestination is unknown to release 0.13.0, which retries all of its dead letters.
+	ToNewDestination bool `json:",omitempty"`
 }
 
 // deadLetterResult is one node's result of a deadLetterCommand. A node can fail after it has handled some.
@@ -47,10 +53,14 @@ func noConnector(kind, name string) error {
 func (s *Service) DeadLetters(ctx context.Context, kind, name, cursor string, limit int) (api.DeadLetters, error) {
 	limit = cmp.Or(limit, 50)
 	out := api.DeadLetters{Items: []api.DeadLetter{}}
-	pages, err := askDeadLetters.Ask(ctx, s.cluster, "", deadLetterQuery{kind, name, cursor, limit})
+	results, err := admin.Gather(ctx, s.cluster, s.cluster.Nodes(), listTimeout, func(ctx context.Context, n admin.Node) (admin.Of[*deadletter.Page], error) {
+		page, err := askDeadLetters.Await(ctx, s.cluster, n.Name(), deadLetterQuery{kind, name, cursor, limit})
+		return admin.Of[*deadletter.Page]{Node: n.Name(), Value: page}, err
+	})
 	if err != nil {
 		return out, err
 	}
+	pages := conv.Map(results, func(r admin.NodeResult[admin.Of[*deadletter.Page]]) admin.Of[*deadletter.Page] { return r.Value })
 	pages = slices.DeleteFunc(pages, func(p admin.Of[*deadletter.Page]) bool { return p.Value == nil })
 	if len(pages) == 0 {
 		return out, noConnector(kind, name)
@@ -73,6 +83,7 @@ func (s *Service) DeadLetters(ctx context.Context, kind, name, cursor string, li
 		row := api.DeadLetter{
 			Id: d.ID, Node: of.Node, At: d.At.UTC(), ReceivedAt: d.ReceivedAt.UTC(), Reason: d.Reason, Topic: d.Topic, Qos: d.QoS,
 			Retain: d.Retain, From: conv.NonZero(d.From), Rule: conv.NonZero(d.Rule), Payload: append([]byte{}, d.Payload...), Size: d.Size,
+			Destination: d.Destination, OtherDestination: d.OtherDestination,
 		}
 		if len(d.Input) > 0 {
 			row.Input = &d.Input
@@ -89,7 +100,7 @@ func (s *Service) DeadLetters(ctx context.Context, kind, name, cursor string, li
 // RemoveDeadLetters retries or deletes a connector's dead letters on all nodes. Errors: BadParam, ObjectNotFound,
 // Conflict.
 func (s *Service) RemoveDeadLetters(ctx context.Context, kind, name string, which api.DeadLetterSelection, retry bool) (out api.DeadLetterCount, err error) {
-	command := deadLetterCommand{Kind: kind, Name: name, Retry: retry}
+	command := deadLetterCommand{Kind: kind, Name: name, Retry: retry, ToNewDestination: which.ToNewDestination}
 	if ids := conv.Deref(which.Ids); len(ids) > 0 {
 		command.IDs = ids
 	}
@@ -114,11 +125,14 @@ func (s *Service) RemoveDeadLetters(ctx context.Context, kind, name string, whic
 	return out, nil
 }
 
-// hasOnlyLeftovers reports whether this node has dead letters of a connector that it no longer has.
-func (s *Service) hasOnlyLeftovers(kind, name string) bool {
-	return slices.ContainsFunc(s.cluster.Plugins.Connectors(), func(c plugins.Connector) bool {
-		return c.Kind == kind && c.Name == name && c.State == plugins.StateRemoved && c.DeadLetters > 0
-	})
+// checkConfigured returns an error if this node has dead letters of a connector that it no longer has.
+func (s *Service) checkConfigured(kind, name string) error {
+	for _, c := range s.cluster.Plugins.Connectors() {
+		if c.Kind == kind && c.Name == name && c.State == plugins.StateRemoved && c.DeadLetters > 0 {
+			return fmt.Errorf("node %s has no such %s, so nothing would send them; configure it first", s.cluster.NodeName(), strings.ReplaceAll(kind, "_", " "))
+		}
+	}
+	return nil
 }
 
 func (s *Service) answerDeadLetters(q admin.Queries, own *deadletter.Store) {
@@ -126,23 +140,21 @@ func (s *Service) answerDeadLetters(q admin.Queries, own *deadletter.Store) {
 		page, err := own.List(ctx, a.Kind, a.Name, a.After, a.Limit)
 		if errors.Is(err, plugins.ErrNoConnector) {
 			return nil, nil
+		} else if errors.Is(err, context.DeadlineExceeded) {
+			return nil, admin.NodeDownError(s.cluster.NodeName(), errors.New("it has not yet read all its dead letters; repeat the request to continue"))
 		}
 		return &page, err
 	})
 	askRemoveDeadLetters.Answer(q, func(ctx context.Context, c deadLetterCommand) (r deadLetterResult, _ error) {
 		ctx, cancel := context.WithTimeout(ctx, admin.ChangeTimeout*3/4) // so that the caller still learns the count
 		defer cancel()
-		remove := own.Delete
-		switch {
-		case c.Retry && s.hasOnlyLeftovers(c.Kind, c.Name):
-			r.Found = true
-			r.Error = fmt.Sprintf("node %s has no such %s, so nothing would send them; configure it first", s.cluster.NodeName(), strings.ReplaceAll(c.Kind, "_", " "))
-			return r, nil
-		case c.Retry:
-			remove = own.Retry
+		var err error
+		if !c.Retry {
+			r.Count, err = own.Delete(ctx, c.Kind, c.Name, c.IDs)
+		} else if err = s.checkConfigured(c.Kind, c.Name); err == nil {
+			r.Count, err = own.Retry(ctx, c.Kind, c.Name, c.IDs, c.ToNewDestination)
 		}
-		n, err := remove(ctx, c.Kind, c.Name, c.IDs)
-		if r.Count, r.Found = n, !errors.Is(err, plugins.ErrNoConnector); err != nil && r.Found {
+		if r.Found = !errors.Is(err, plugins.ErrNoConnector); err != nil && r.Found {
 			r.Error = err.Error()
 		}
 		return r, nil

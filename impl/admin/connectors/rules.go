@@ -257,8 +257,10 @@ func ruleToAPI(v raftstore.View, r rules.RuleInfo, stats nodeStats) api.Rule {
 		out.Actions = append(out.Actions, action)
 	}
 	c, problem := &out.Counters, r.Problem
+	var nodes []rules.Stats
 	for _, node := range stats {
 		n := node.Value[r.Name]
+		nodes = append(nodes, n)
 		c.Matched, c.Passed, c.Failed, c.Rows, c.Refused = c.Matched+n.Matched, c.Passed+n.Passed, c.Failed+n.Failed, c.Rows+n.Rows, c.Refused+n.Refused
 		c.DeadLetters += n.DeadLetters
 		for _, a := range n.Actions {
@@ -266,7 +268,7 @@ func ruleToAPI(v raftstore.View, r rules.RuleInfo, stats nodeStats) api.Rule {
 		}
 		out.Rate, problem = out.Rate+n.Rate, cmp.Or(problem, n.Problem)
 	}
-	out.Problem = conv.NonZero(problem)
+	out.Problem, out.MissingFields = conv.NonZero(problem), rules.MissingFields(nodes)
 	return out
 }
 

@@ -126,7 +126,7 @@ func (s *Sender) deliver(ctx context.Context, batch []*Event, retrying func()) b
 // deadLetter stores the events as dead letters. After an error, it returns those that it has not stored.
 func (s *Sender) deadLetter(batch []*Event, cause error) ([]*Event, error) {
 	for i, e := range batch {
-		why := fmt.Errorf("%s was not delivered: %w", e.ID, cause)
+		why := fmt.Errorf("%w (ID %s)", cause, e.ID)
 		if err := s.queue.DeadLetter(s.queue.Outbox, s.queue.Unacknowledged(e.packetID), why, s.o.Config); err != nil {
 			return batch[i:], err
 		}

@@ -119,7 +119,7 @@ func (q *Queue) DeadLetterHealth(title string) []plugins.Outage {
 	}
 	return []plugins.Outage{{
 		What: "dead letters of " + title, Message: "the dead letters of " + title + " are " + state, Missing: true,
-		Why: fmt.Errorf("when they are full, %s; retry or delete them", effect),
+		Why: fmt.Errorf("when they are full, %s; fix the cause, and retry them", effect),
 	}}
 }
 
@@ -137,7 +137,7 @@ func (q *Queue) deadUsed() (used float64) {
 }
 
 // ErrDeadLettersFull means that a message stays in its queue, because no dead letter may be dropped to make room.
-var ErrDeadLettersFull = errors.New("the dead letters are full: retry or delete them, or raise dead_letters.max_len and dead_letters.max_total_size")
+var ErrDeadLettersFull = errors.New("the dead letters are full: retry them, or raise dead_letters.max_len and dead_letters.max_total_size")
 
 // DeadLetter stores a copy of m, which is a message of the outbox from, as a dead letter. from is the queue's own outbox
 // or an adopted one. The secrets of cfg are removed from why.
@@ -148,11 +148,11 @@ func (q *Queue) DeadLetter(from *engine.Outbox, m *engine.Message, why error, cf
 	if m == nil {
 		return errors.New("store a dead letter: the message has left the queue")
 	}
-	reason := cfg.Hide(why.Error())
+	reason, to := cfg.Hide(why.Error()), deadletter.ReadLineage(q.Outbox).Destination
 	q.deadMu.Lock()
 	err := ErrDeadLettersFull
 	if !q.deadLimits.keep || q.deadUsed() < 1 {
-		err = from.Sibling(q.dead.Name()).Transfer(deadletter.New(*m, reason, &q.retryIDs))
+		err = from.Sibling(q.dead.Name()).Transfer(deadletter.New(*m, reason, to, &q.retryIDs))
 	}
 	q.deadMu.Unlock()
 	if err != nil {
@@ -178,10 +178,10 @@ func OpenLocal(env plugins.Env, name, summary string) *Queue {
 
 // PutDeadLetter stores m as a dead letter, as an effect of d. It does not block.
 func (q *Queue) PutDeadLetter(d *engine.Derivation, m engine.Message, reason string) error {
-	return d.Put(q.dead, deadletter.New(m, reason, nil))
+	return d.Put(q.dead, deadletter.New(m, reason, deadletter.Destination{}, nil))
 }
 
-var errDeadFull = errors.New("the dead-letter queue is full, so its oldest messages are dropped: retry or delete the dead letters, or raise store.max_bytes and any limit of the dead letters")
+var errDeadFull = errors.New("the dead-letter queue is full, so its oldest messages are dropped: retry the dead letters, or raise store.max_bytes and any limit of the dead letters")
 
 // lookAtDeadLetters counts evicted dead letters, maintains their alarm, and moves them off a draining node.
 func (q *Queue) lookAtDeadLetters() {
@@ -197,7 +197,7 @@ func (q *Queue) lookAtDeadLetters() {
 	case exist && !q.deadAlarm:
 		// The reason can quote a payload, and alarms are published below $SYS.
 		q.alarms.Raise(alarm.DeadLetters.NewFor(q.Name(),
-			cmp.Or(audit.ErrorClass(reason), q.deadSummary)+"; list, retry or delete them with the dead-letters commands of lacewing ctl"))
+			cmp.Or(audit.ErrorClass(reason), q.deadSummary)+"; list and retry them with the dead-letters commands of lacewing ctl"))
 	case !exist && q.deadAlarm:
 		q.alarms.Clear(alarm.DeadLetters.IDFor(q.Name()))
 	}

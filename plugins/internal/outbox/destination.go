@@ -12,21 +12,18 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
-	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // The queue of a connector follows its settings when they are edited. A connector that is created under the name of a deleted one is a new
 // one, however. If it has another destination, it must not get the old messages unasked, so those become dead letters.
-//
-// Each queue has a persistent note of the form "[unloaded ]DIGEST[ DELETION]". The mark says that no connector has the queue.
-
-const abandonedMark = "unloaded "
+// The queue's [deadletter.Lineage] records what is needed to tell the two cases apart.
 
 // Destination identifies where a connector sends its messages.
 type Destination struct {
 	Digest   string // from [Digest]
+	Address  string // for people, without secrets
 	Deletion string // from [Records.LastDeletion], in the version of the metadata that has the connector's settings
 }
 
@@ -54,14 +51,6 @@ func (r Records) LastDeletion(queue string) (id string) {
 	return id
 }
 
-// noteOf returns the outbox that has the note of the queue o. A bridge needs the note of o for its session.
-func noteOf(o *engine.Outbox) *engine.Outbox {
-	if strings.HasPrefix(o.Name(), plugins.QueueName(plugins.KindBridge, "")) {
-		return o.Sibling(deadletter.QueueOf(o.Name()))
-	}
-	return o
-}
-
 // oldMessages is the task that moves the messages for another destination to the dead letters.
 type oldMessages struct {
 	exist atomic.Bool
@@ -77,24 +66,23 @@ func (q *Queue) SendTo(d Destination) {
 	if q.HasOldMessages() {
 		return
 	}
-	holder, next := noteOf(q.Outbox), strings.TrimSpace(d.Digest+" "+d.Deletion)
-	if holder.Note() == next {
+	old, to := deadletter.ReadLineage(q.Outbox), deadletter.Destination{Digest: d.Digest, Address: d.Address}
+	missedDeletion := old.Digest != "" && old.Deletion != d.Deletion
+	if !old.Abandoned && !missedDeletion || old.Digest == d.Digest {
+		old.Edited(to, d.Deletion).Save(q.Outbox)
 		return
 	}
-	note, isAbandoned := strings.CutPrefix(holder.Note(), abandonedMark)
-	digest, deletion, _ := strings.Cut(note, " ")
-	missedDeletion := digest != "" && deletion != d.Deletion
-	n := q.countMessages()
-	if !isAbandoned && !missedDeletion || digest == d.Digest || n == 0 {
-		holder.SetNote(next)
+	next, n := deadletter.Lineage{Destination: to, Deletion: d.Deletion, Replaced: true}, q.countMessages()
+	if n == 0 {
+		next.Save(q.Outbox)
 		return
 	}
-	holder.SetNote(abandonedMark) // until the task has ended, the queue has messages for two destinations
+	deadletter.Lineage{Abandoned: true, Replaced: true}.Save(q.Outbox) // until the task has ended, the queue has messages for two destinations
 	q.old.exist.Store(true)
 	q.old.stop = Go(func(ctx context.Context) {
 		defer q.old.exist.Store(false)
-		if q.setAsideFirst(ctx, n) {
-			holder.SetNote(next)
+		if q.setAsideFirst(ctx, n, old.Destination) {
+			next.Save(q.Outbox)
 		}
 	})
 }
@@ -112,10 +100,10 @@ func (q *Queue) Abandon() {
 
 // abandon leaves an unused queue without a note, because messages for a new connector can reach a node before its settings do.
 func abandon(o *engine.Outbox) {
-	holder := noteOf(o)
-	note := holder.Note()
-	if isUsed := note != "" || o.Info().Len > 0; isUsed && !strings.HasPrefix(note, abandonedMark) {
-		holder.SetNote(abandonedMark + note)
+	l := deadletter.ReadLineage(o)
+	if isUsed := l.Digest != "" || o.Info().Len > 0; isUsed && !l.Abandoned {
+		l.Abandoned = true
+		l.Save(o)
 	}
 }
 
@@ -143,10 +131,8 @@ func (q *Queue) countMessages() int {
 	return n
 }
 
-const reasonOtherDestination = "it was queued for another destination, before the connector was deleted or unloaded"
-
-// setAsideFirst moves the n oldest messages to the dead letters. It returns false if ctx ends first.
-func (q *Queue) setAsideFirst(ctx context.Context, n int) bool {
+// setAsideFirst moves the n oldest messages, which were queued for to, to the dead letters. It returns false if ctx ends first.
+func (q *Queue) setAsideFirst(ctx context.Context, n int, to deadletter.Destination) bool {
 	for ctx.Err() == nil {
 		if n = min(n, q.countMessages()); n == 0 { // the queue may have been purged
 			return true
@@ -157,7 +143,7 @@ func (q *Queue) setAsideFirst(ctx context.Context, n int) bool {
 		cancel()
 		moved := 0
 		if err == nil {
-			moved, err = q.setAside(entries)
+			moved, err = q.setAside(entries, to)
 		}
 		if n -= moved; err != nil && !hasTimedOut {
 			q.Failed(err)
@@ -169,10 +155,10 @@ func (q *Queue) setAsideFirst(ctx context.Context, n int) bool {
 }
 
 // setAside moves the oldest entries to the dead letters, and returns how many it has moved.
-func (q *Queue) setAside(entries []engine.OutboxEntry) (n int, err error) {
+func (q *Queue) setAside(entries []engine.OutboxEntry, to deadletter.Destination) (n int, err error) {
 	var moved []uint64
 	for _, x := range entries {
-		if err = q.dead.Transfer(deadletter.New(x.Message, reasonOtherDestination, nil)); err != nil {
+		if err = q.dead.Transfer(deadletter.New(x.Message, deadletter.ReasonOtherDestination, to, nil)); err != nil {
 			break
 		}
 		moved = append(moved, x.Seq)

@@ -131,7 +131,7 @@ func (h *harness) wantDeadLetters(reasons ...string) []deadletter.Letter {
 
 func (h *harness) retryDeadLetters() {
 	h.t.Helper()
-	_, err := h.letters.Retry(h.t.Context(), plugins.KindSink, "s", nil)
+	_, err := h.letters.Retry(h.t.Context(), plugins.KindSink, "s", nil, false)
 	testkit.Must(h.t, err)
 }
 

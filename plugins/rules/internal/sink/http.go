@@ -32,6 +32,7 @@ type httpTarget struct {
 	body        *document           // nil for none
 	contentType string              // as configured
 	keepSlashes bool
+	likeEMQX    bool
 }
 
 func compileHTTP(s *settings) (target, error) {
@@ -39,7 +40,7 @@ func compileHTTP(s *settings) (target, error) {
 	t := &httpTarget{
 		settings: s, method: strings.ToUpper(s.config.String(prefix + "method")),
 		path: parseTemplate(strings.TrimPrefix(path, "/")), query: parseTemplate(query), headers: map[string]template{},
-		keepSlashes: s.config.Bool(prefix + KeepSlashes),
+		keepSlashes: s.config.Bool(prefix + KeepSlashes), likeEMQX: s.config.Bool(prefix + LikeEMQX),
 	}
 	if strings.Contains(s.raw["url"], "${") {
 		return nil, errors.New("url cannot have placeholders; put them into path")
@@ -56,7 +57,7 @@ func compileHTTP(s *settings) (target, error) {
 		}
 	}
 	hasBody := t.method != http.MethodGet || s.raw["body"] != ""
-	if s.config.Bool(prefix + LikeEMQX) {
+	if t.likeEMQX {
 		hasBody = t.method != http.MethodGet && t.method != http.MethodDelete
 	}
 	if hasBody {
@@ -112,6 +113,16 @@ func (t *httpTarget) request(ctx context.Context, r *queuedRow) (*http.Request, 
 			return nil, fmt.Errorf("${%s} in path is empty or has no value", p.Name)
 		}
 	}
+	document := t.bodyOf(r)
+	if !t.likeEMQX && !r.UndefinedAsText {
+		err := t.path.checkValues(r, "the path")
+		if err == nil && document != nil {
+			err = document.checkWhole(r)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
 	path, query := t.suffix(r)
 	if path != "" {
 		if slices.ContainsFunc(strings.Split(path, "/"), func(segment string) bool { return segment == "." || segment == ".." }) {
@@ -128,7 +139,6 @@ func (t *httpTarget) request(ctx context.Context, r *queuedRow) (*http.Request, 
 		u.RawQuery = strings.TrimPrefix(u.RawQuery+"&"+strings.ReplaceAll(query, " ", "%20"), "&")
 	}
 	var body []byte
-	document := t.bodyOf(r)
 	if document != nil {
 		if err := document.check(r); err != nil {
 			return nil, err

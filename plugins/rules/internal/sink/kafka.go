@@ -62,6 +62,14 @@ func compileKafka(s *settings) (target, error) {
 	return t, nil
 }
 
+// check returns an unfit if a row cannot be the value of a record.
+func (t *kafka) check(r *queuedRow) error {
+	if err := t.value.check(r); err != nil || r.UndefinedAsText {
+		return err
+	}
+	return t.value.checkWhole(r)
+}
+
 func (t *kafka) record(r *queuedRow) *kgo.Record {
 	key := append([]byte{}, r.client...) // not nil, so that the key chooses the partition
 	if len(t.key) > 0 {
@@ -80,7 +88,7 @@ func (t *kafka) record(r *queuedRow) *kgo.Record {
 }
 
 func (t *kafka) preview(r *queuedRow) (string, error) {
-	if err := t.value.check(r); err != nil {
+	if err := t.check(r); err != nil {
 		return "", err
 	}
 	record, headers := t.record(r), ""
@@ -204,7 +212,7 @@ func (w *kafkaWriter) write(ctx context.Context, rows []*queuedRow) error {
 	var records []*kgo.Record
 	total := kafkaBatchOverhead
 	for _, r := range rows {
-		if r.fault = w.value.check(r); r.fault != nil {
+		if r.fault = w.check(r); r.fault != nil {
 			continue
 		}
 		record := w.record(r)

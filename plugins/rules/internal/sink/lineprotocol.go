@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -258,7 +259,7 @@ func (f *linePair) appendObject(dst []byte, r *queuedRow) ([]byte, error) {
 }
 
 // append appends the line for a row. The timestamp is rounded down to unit nanoseconds. Tags and fields without a value
-// are omitted.
+// are omitted, and so are tags that are made from a missing value.
 func (t *lineTemplate) append(dst []byte, r *queuedRow, unit int64) (_ []byte, err error) {
 	start := len(dst)
 	if dst, err = appendName(dst, t.measurement, r, measurementEscaper); err != nil {
@@ -284,7 +285,11 @@ func (t *lineTemplate) append(dst []byte, r *queuedRow, unit int64) (_ []byte, e
 			dst = dst[:before]
 		}
 	}
+	isInvented := func(p rulesql.Part) bool { return !r.UndefinedAsText && r.value(p).IsInvented() }
 	for _, tag := range t.tags {
+		if slices.ContainsFunc(tag.key, isInvented) || slices.ContainsFunc(tag.value, isInvented) {
+			continue
+		}
 		pair(tag.key, false, func(b []byte) ([]byte, error) { return appendName(b, tag.value, r, nameEscaper) })
 		if err != nil {
 			return nil, err

@@ -48,12 +48,7 @@ func (t *mqttTarget) message(r *queuedRow) (*packet.Publish, error) {
 		return nil, fmt.Errorf("topic: %.100q is not a valid topic name", name)
 	}
 	if !t.likeEMQX && !r.UndefinedAsText {
-		for _, p := range t.topic {
-			if p.Name != "" && isMissing(r.value(p)) {
-				return nil, fmt.Errorf("${%s} in the topic has no value", p.Name)
-			}
-		}
-		if err := CheckTopic(string(name), t.topic); err != nil {
+		if err := cmp.Or(t.topic.checkValues(r, "the topic"), CheckTopic(string(name), t.topic), t.payload.checkWhole(r)); err != nil {
 			return nil, err
 		}
 	}

@@ -28,12 +28,17 @@ type Row struct {
 	Input    []byte    // the input's payload, for dead letters
 	Index    int       // among the rows of the input
 	Tenant   string    // whose share of the queue the row uses, or ""
+	// Message is the input if that is a published message. IsOnly says that the rule gives the sink no other row for it.
+	Message *engine.Message
+	IsOnly  bool
 	// Properties are those of the input, if it is a message.
 	Properties packet.Properties
 	// JSON is the result of [JSONColumns]. If it is empty, every string that is valid JSON counts as JSON.
 	JSON string
 	// Body is a template that takes precedence over the body of an HTTP sink. It must be a valid MQTT string.
 	Body string
+
+	cutNames uint64 // the flags of the names that an earlier row has already cut
 }
 
 // JSONColumns returns the value of Row.JSON that says that only the named columns hold JSON text.
@@ -54,6 +59,10 @@ const (
 	jsonProperty = "json"
 	viaProperty  = "via"
 	bodyProperty = "body"
+	// The rows of release 0.13.0 and earlier ones lack the next three.
+	inputProperty    = "in"       // see appendFacts
+	userProperty     = "user"     // the username of the message, if it has one
+	inventedProperty = "invented" // see rulesql.Row.Marks
 
 	maxLabel = 256     // bytes of the client ID, rule name and topic that are stored with a row
 	maxInput = 1 << 10 // bytes of the input that are stored
@@ -86,6 +95,10 @@ func (r *Row) appendProperties(p packet.Properties, series string, number uint64
 	if via != "" {
 		p = p.AddUser(viaProperty, via)
 	}
+	if marks := r.Marks(); len(marks) > 0 {
+		p = p.AddUser(inventedProperty, string(marks))
+	}
+	p = r.appendFacts(p, nanoseconds)
 	if len(r.Input) > 0 && r.Index == 0 {
 		p = p.AddCorrelationData(r.Input[:min(len(r.Input), maxInput)])
 	}
@@ -119,9 +132,11 @@ type queuedRow struct {
 	json       string // see Row.JSON
 	body       string // see Row.Body
 	via        string // the MQTT sinks through which the input has come, each followed by a comma
+	marks      []byte // the value of inventedProperty
 	example    bool   // every placeholder has a harmless value, for checking a template
 
 	undefinedIsEmpty bool // a placeholder without a value gives an empty string
+	isUnqueued       bool // the row is republished, and so has no ID
 
 	series string
 	number uint64
@@ -142,15 +157,27 @@ func (r *queuedRow) readProperties(properties packet.Properties) {
 			r.via = string(value)
 		case bodyProperty:
 			r.body = string(value)
+		case inventedProperty:
+			r.marks = value
 		case jsonProperty:
 			r.json = string(value)
 		case deadletter.RowClient:
 			r.client = string(value)
 		}
 	}
-	series, number, _ := strings.Cut(r.id, "-")
-	r.series = series
-	r.number, _ = strconv.ParseUint(number, 10, 63) // decode rejects 0
+	r.series, r.number = splitID(r.id)
+}
+
+// splitID returns the parts of a row's ID. The number is 0 if the ID is invalid.
+func splitID(id string) (series string, number uint64) {
+	series, text, _ := strings.Cut(id, "-")
+	number, _ = strconv.ParseUint(text, 10, 63)
+	return series, number
+}
+
+// sample returns r as it would be read from the queue, for a preview.
+func (r *Row) sample() *queuedRow {
+	return &queuedRow{Row: r.Row, id: "TRIAL-1", client: r.ClientID, time: r.Time.UnixNano(), json: r.JSON, body: r.Body}
 }
 
 // decode reads a queued message.
@@ -162,6 +189,7 @@ func (r *queuedRow) decode(properties packet.Properties, payload []byte) (err er
 	if r.Row, err = rulesql.ParseStored(payload); err != nil {
 		return fmt.Errorf("read the queued row: %w", err)
 	}
+	r.RestoreMarks(r.marks)
 	return nil
 }
 
@@ -170,7 +198,7 @@ const idPlaceholder = "lacewing_id"
 
 // value returns the value of a placeholder.
 func (r *queuedRow) value(p rulesql.Part) rulesql.Value {
-	if p.Name == idPlaceholder || r.example {
+	if p.Name == idPlaceholder && !r.isUnqueued || r.example {
 		return rulesql.StringValue(r.id)
 	}
 	v := p.Value(r.Row)

@@ -219,6 +219,15 @@ func Check(s Settings) error {
 	return err
 }
 
+// CheckFiles reads the certificate files of a sink, and does not connect. Relative file names are resolved as in cfg. Its error contains no secret.
+func CheckFiles(cfg *config.Config, raw Settings) error {
+	s, err := parse(cfg, raw)
+	if err == nil {
+		_, err = s.tls()
+	}
+	return err
+}
+
 // The limits of a test.
 const (
 	probeTimeout = 10 * time.Second
@@ -263,7 +272,7 @@ func Preview(raw Settings, r Row) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return s.target.preview(&queuedRow{Row: r.Row, id: "TRIAL-1", client: r.ClientID, time: r.Time.UnixNano(), json: r.JSON, body: r.Body})
+	return s.target.preview(r.sample())
 }
 
 var urlPassword = lazyregexp.New(`^(\s*\w+://[^:/?@]*:).*@`)

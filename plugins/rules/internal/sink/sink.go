@@ -306,7 +306,7 @@ func (k *Sink) define(raw Settings) (err error) {
 	}
 	k.update(func(st *status) { st.raw, st.settings, st.problem = raw, s, err })
 	if s != nil {
-		k.destination.Digest = s.digest()
+		k.destination.Digest, k.destination.Address = s.digest(), s.address()
 		cfg := s.config
 		k.setLimits(limits{cfg.Int(prefix + "queue.max_len"), outbox.MaxBytes(cfg, prefix+"queue"), cfg.String(prefix+"when_full") == "refuse"})
 		k.queue.ConfigureDeadLetters(cfg, instance)

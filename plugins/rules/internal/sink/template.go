@@ -60,6 +60,36 @@ func (t template) check(r *queuedRow, needText bool) error {
 	return nil
 }
 
+// checkValues returns an error if a placeholder has no value, or one that is made from a missing value. what names the template, such as "the topic".
+func (t template) checkValues(r *queuedRow, what string) error {
+	for _, p := range t {
+		switch v := r.value(p); {
+		case isMissing(v):
+			return fmt.Errorf("${%s} in %s has no value", p.Name, what)
+		case v.IsInvented():
+			return fmt.Errorf("${%s} in %s is made from a missing value: give that a default with coalesce", p.Name, what)
+		}
+	}
+	return nil
+}
+
+// checkWhole returns an unfit if the template is a single placeholder without a value. A missing value within a longer text is tolerated, because
+// a lost alarm is worse than an odd word.
+func (t template) checkWhole(r *queuedRow) error {
+	if p, sole := t.sole(); sole && p.Name != "." {
+		if v := r.value(p); v.Kind() == rulesql.Undefined || v.IsInvented() && v.Str() == "undefined" {
+			return unfitf("${%s}, which is the whole payload, has no value", p.Name)
+		}
+	}
+	return nil
+}
+
+// CheckMissing returns an error if the topic or the whole payload of a message would stand for a value that the row lacks.
+func CheckMissing(topic, payload []rulesql.Part, row rulesql.Row) error {
+	r := queuedRow{Row: row, isUnqueued: true}
+	return cmp.Or(template(topic).checkValues(&r, "the topic"), template(payload).checkWhole(&r))
+}
+
 // CheckTopic returns an error if a value has put a control character or a noncharacter into the topic name that parts have yielded.
 // MQTT 5 section 1.5.4 lets a subscriber disconnect over one, and it would get a queued message again after each reconnect.
 func CheckTopic(name string, parts []rulesql.Part) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/plugins/statsd"
@@ -58,13 +59,18 @@ func (t trialPlugin) try(ctx context.Context, env plugins.Env) error {
 	n, cfg, create := t.checker.node, env.Config, t.New
 	changes, layer := n.overrides(), n.withOverrides
 	switch t.Name {
-	case plugins.BridgePlugin, "reloader": // they would connect or write a log
+	case "reloader": // it would write a log
+		return nil
+	case plugins.BridgePlugin: // it would connect
+		t.warn("a connector cannot connect with its settings or files", bridge.CheckFiles(env))
 		return nil
 	case luahook.Name: // it would run the scripts
+		warnings, err := luahook.Compile(cfg)
+		t.warn("a Lua file does not compile", warnings)
 		if errors.Is(errors.Join(t.checker.errs...), luahook.ErrNoChoice) { // the upgrade has asked already
-			return nil
+			return err
 		}
-		return luahook.CheckChoice(cfg)
+		return errors.Join(luahook.CheckChoice(cfg), err)
 	case "management", "dashboard":
 		t.checker.checkHTTP(t.Name)
 		return nil
@@ -89,7 +95,18 @@ func (t trialPlugin) try(ctx context.Context, env plugins.Env) error {
 	if err := p.Stop(ctx); err != nil || t.Name != rules.Name {
 		return err
 	}
-	return p.(plugins.Configurer).Configure(ctx, cfg)
+	if err := p.(plugins.Configurer).Configure(ctx, cfg); err != nil {
+		return err
+	}
+	t.warn("a connector cannot connect with its settings or files", rules.CheckSinkFiles(cfg, t.checker.stored.SinkDefinitions()))
+	return nil
+}
+
+// warn reports problems with which the node would still start and serve.
+func (t trialPlugin) warn(message string, problems []error) {
+	for _, err := range problems {
+		t.checker.node.log.Warn(message, "err", err)
+	}
 }
 
 // checkHTTP checks the listeners of the plugin management or dashboard.

@@ -135,3 +135,16 @@ func TestCheckFailsWithoutTheStoredValues(t *testing.T) {
 		})
 	}
 }
+
+func TestCheckReadsTheFilesOfStoredConnectors(t *testing.T) {
+	t.Parallel()
+	b := nodetest.Start(t)
+	const sink = `{"name":"db","settings":{"type":"http","url":"https://127.0.0.1:1","ssl.cacertfile":"of-sink.pem"}}`
+	testkit.Must(t, b.Store().PutSink(t.Context(), "db", []byte(sink), true))
+	testkit.Must(t, b.Store().SetConfig(t.Context(), raftstore.ConnectorScope, "bridge/definition/hub", `{"address":"mqtts://127.0.0.1:1","cacertfile":"of-bridge.pem"}`))
+	var out testkit.Log
+	_, err := node.Check(t.Context(), config.LoadOptions{Set: testkit.Pairs(b.Settings)}, &out)
+	if err != nil || !strings.Contains(out.String(), "of-sink.pem") || !strings.Contains(out.String(), "of-bridge.pem") {
+		t.Errorf("got %v and the warnings %q", err, &out)
+	}
+}

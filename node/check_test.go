@@ -87,6 +87,37 @@ func TestCheckFindsDiscoveryThatCannotWork(t *testing.T) {
 	}
 }
 
+func TestCheckReadsScriptsAndTheFilesOfConnectors(t *testing.T) {
+	t.Parallel()
+	lua := func(onError, file, source string) []string {
+		dir := t.TempDir()
+		testkit.Must(t, os.MkdirAll(filepath.Join(dir, filepath.Dir(file)), 0o700))
+		testkit.WriteFile(t, filepath.Join(dir, file), []byte(source))
+		return []string{"plugins.loaded=lua_hook", "lua_hook.dir=" + dir, "lua_hook.on_error=" + onError}
+	}
+	const broken = "function register_hook()"
+	for name, c := range map[string]struct {
+		pairs         []string
+		fault, warned string
+	}{
+		"a script that closes the node": {lua("reject", "a.lua", broken), "would not serve clients", ""},
+		"a script that is skipped":      {lua("continue", "a.lua", broken), "", "would pass without this script"},
+		"a module":                      {lua("reject", "lib/a.lua", broken), "", "requires this module"},
+		"a disabled script":             {lua("reject", "a.lua.x", broken), "", ""},
+		"a script is not run":           {lua("reject", "a.lua", `error("it has run")`), "", ""},
+		"a missing directory":           {[]string{"plugins.loaded=lua_hook", "lua_hook.dir=missing"}, "lua_hook.dir", ""},
+		"a bridge":                      {[]string{"bridge.a.address=mqtts://127.0.0.1:1", "bridge.a.certfile=absent.pem", "bridge.a.keyfile=absent.key"}, "", "absent.pem"},
+		"a bridge without TLS":          {[]string{"bridge.a.address=127.0.0.1:1", "bridge.a.cacertfile=absent.pem"}, "", ""},
+		"a sink":                        {[]string{"sink.a.type=http", "sink.a.url=https://127.0.0.1:1", "sink.a.ssl.cacertfile=absent.pem"}, "", "absent.pem"},
+	} {
+		_, warnings, err := checkSettings(t, c.pairs...)
+		hasWarned := strings.Contains(warnings, "does not compile") || strings.Contains(warnings, "cannot connect")
+		if (err != nil) != (c.fault != "") || err != nil && !strings.Contains(err.Error(), c.fault) || hasWarned != (c.warned != "") || !strings.Contains(warnings, c.warned) {
+			t.Errorf("%s: got %v and the warnings %q", name, err, warnings)
+		}
+	}
+}
+
 func TestCheckReportsAllErrors(t *testing.T) {
 	t.Parallel()
 	_, warnings, err := checkSettings(t, "mqtt.max_packet_size=big", "mqtt.acl_file=missing.conf", "cluster.tls.keyfile=key.pem", "rule.a.log=on",

@@ -15,6 +15,7 @@ type Excerpt struct {
 
 	tables *state
 	from   *backupRecord
+	sinks  []Sink // outside the tables, so that none begins to run
 }
 
 func newExcerpt(st *state, node string, sealKey []byte, members int) *Excerpt {
@@ -29,7 +30,26 @@ func newExcerpt(st *state, node string, sealKey []byte, members int) *Excerpt {
 		IsClustered: members > 1,
 		tables:      &state{config: st.config, states: st.states, plugins: st.plugins, access: st.access, lists: st.lists, groups: st.groups, tenants: st.tenants, users: users},
 		from:        &backupRecord{Node: node, SealKey: sealKey},
+		sinks:       View{s: st}.Sinks(),
 	}
+}
+
+// SinkDefinitions returns the definitions of the stored sinks that the node's key decrypts, by name. e may be nil.
+func (e *Excerpt) SinkDefinitions() map[string][]byte {
+	if e == nil {
+		return nil
+	}
+	seal, err := newSealer(e.from.SealKey)
+	if err != nil { // RestoreExcerpt reports it
+		return nil
+	}
+	all := map[string][]byte{}
+	for _, s := range e.sinks {
+		if text, err := (View{seal: seal}).SinkDefinition(s); err == nil {
+			all[s.Name] = text
+		}
+	}
+	return all
 }
 
 // ReadExcerpt reads the data directory of a stopped node, and changes nothing. It returns nil if the directory has no metadata yet. Of

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -107,6 +108,32 @@ func (b *bridge) loadDefinition(base *config.Config) {
 		return
 	}
 	b.settings = s
+}
+
+// CheckFiles reads the certificate files of the configured and the stored bridges without connecting, and returns the errors.
+func CheckFiles(env plugins.Env) (errs []error) {
+	all := map[string]*settings{}
+	for _, name := range env.Config.Instances("bridge.$name.address") {
+		all[name] = readSettings(env.Config, name)
+	}
+	for key, text := range outbox.Read(env.Store) {
+		var values map[string]string
+		name, ours := strings.CutPrefix(key, definitionPrefix)
+		if !ours || all[name] != nil && all[name].address != "" || json.Unmarshal([]byte(text), &values) != nil {
+			continue
+		}
+		if s, _, err := parseSettings(env.Config, name, values); err != nil {
+			errs = append(errs, fmt.Errorf("bridge %s: %w", name, err))
+		} else {
+			all[name] = s
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if err := all[name].checkFiles(); err != nil {
+			errs = append(errs, fmt.Errorf("bridge %s: %w", name, err))
+		}
+	}
+	return errs
 }
 
 // Bridges implements plugins.Bridging.

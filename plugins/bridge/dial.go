@@ -50,6 +50,17 @@ func (s *settings) dial(ctx context.Context, dialer plugins.Dialer, address stri
 	return mqttclient.Dial(ctx, host, tlsConfig, responseTimeout)
 }
 
+// checkFiles reads the files that dial would need.
+func (s *settings) checkFiles() error {
+	for _, address := range splitAddresses(s.address) {
+		if u, secure, _ := s.endpoint(address); secure { // an invalid address needs none
+			_, err := s.tls(u.Hostname())
+			return err
+		}
+	}
+	return nil
+}
+
 // endpoint parses an address of the remote broker, and reports whether the connection uses TLS.
 func (s *settings) endpoint(address string) (u *url.URL, secure bool, err error) {
 	if !strings.Contains(address, "://") {

@@ -37,3 +37,6 @@ export const pageOf = ({ kind, name }: Pick<OnNode, 'kind' | 'name'>, tab?: stri
 
 export type Tab = 'status' | 'dead_letters' | 'settings'
 export const tabsFor = (settings: boolean): Tab[] => (['status', 'dead_letters', 'settings'] as const).filter((tab) => (tab === 'dead_letters' ? can('operator') : tab === 'status' || settings))
+
+/** Whether an error or a reason says that dead letters were meant for the destination of a deleted connector. */
+export const needsNewDestination = (text: string) => text.includes('to_new_destination')

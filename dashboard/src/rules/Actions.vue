@@ -47,6 +47,7 @@ watch(sinks.data, () => {
 					<h3>{{ r.types[action.type] }}</h3>
 					<template v-if="action.type === 'sink'">
 						<Field v-if="sinks.data.value?.length" :model-value="action.sink" :label="t.menu.sink" :choices="freeSinks(action)" :disabled="disabled" @update:model-value="change(i, 'sink', $event)" />
+						<p v-else-if="!sinks.data.value" class="quiet">{{ sinks.error.value || t.common.loading }}</p>
 						<p v-else class="quiet">{{ t.sinks.none }} <a :href="to('sink')" target="_blank">{{ t.sinks.new }}</a></p>
 					</template>
 					<template v-else-if="action.type === 'republish'">

@@ -24,10 +24,15 @@ const stream = computed(() => streams.data.value?.items.find(({ filters }) => ru
 const unrecorded = computed(() => !!streams.data.value && !stream.value)
 const obstacle = computed(() => (unrecorded.value ? b.no_stream : !rule.actions.some(({ type }) => type === 'sink') ? b.no_sink : !rule.enabled ? b.disabled : ''))
 
-/** The end is optional if the rule's creation is recorded. The node then uses that time, which is more exact than the field. */
+/** The end is optional if the period begins before the rule's creation. The node then uses that time, which is more exact than the field. */
 function periodFields() {
 	const { since, until } = boundsFields({ since: stream.value?.oldest })
-	return { since, until: rule.created_at ? { ...until, value: '', required: false, hint: b.until_about(moment(rule.created_at)) } : { ...until, value: '' } }
+	const created = rule.created_at
+	if (!created) return { since, until: { ...until, value: '' } }
+	const hasRun = (from = '') => Date.parse(from) >= Date.parse(created) && b.has_run(moment(created))
+	const check: typeof until.check = (end, all) => (end ? until.check!(end, all) : hasRun(all.since))
+	const repeats = hasRun(since.value)
+	return { since, until: { ...until, value: '', required: !!repeats, hint: repeats || b.until_about(moment(created)), check } }
 }
 const start = () =>
 	ask({

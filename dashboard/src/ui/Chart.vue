@@ -73,6 +73,12 @@ function tick(at: number, gap: number): string {
 const timeSteps = [0.001, 0.005, 0.02, 0.1, 0.5, 1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200, ...[1, 2, 7, 14, 30, 90, 365].map((n) => n * 86400)]
 const wholeSteps = Array.from({ length: 13 }, (_, power) => [1, 2, 5].map((n) => n * 10 ** power)).flat()
 
+/** Returns a second around values that all have about the same time. uPlot would show years for equal times, and find no tick for close ones. */
+function aroundInstant(): [number, number] | undefined {
+	const [first, last] = [props.times[0], props.times.at(-1)]
+	return first !== undefined && last! - first < 0.01 ? [first - 0.5, first + 0.5] : undefined
+}
+
 function draw() {
 	plot?.destroy()
 	if (!place.value) return
@@ -96,7 +102,7 @@ function draw() {
 		padding: [6, 32, 0, 0],
 		legend: { show: false },
 		cursor: { y: false, sync: props.readings ? undefined : { key: 'history' }, points: { size: 6 }, drag: { x: !!props.zooms, y: false, setScale: false } },
-		scales: { x: props.period ? { range: () => props.period! } : {}, y: props.readings ? {} : { range: (_, __, max) => [0, props.whole ?? Math.max(max, 1) * 1.12] } },
+		scales: { x: { range: (_, min, max) => props.period ?? aroundInstant() ?? [min, max] }, y: props.readings ? {} : { range: (_, __, max) => [0, props.whole ?? Math.max(max, 1) * 1.12] } },
 		axes: [
 			{ ...axis, grid: { show: false }, size: 22, gap: 4, incrs: timeSteps, space: (_, __, from, to) => (to - from < 240 || props.period ? 76 : 48), values: (_, splits, __, ___, gap) => splits.map((at) => tick(at, gap)) },
 			{ ...axis, grid: { stroke: css('--line'), width: 1 }, size: (_, values) => 12 + 6.5 * Math.max(2, ...(values ?? []).map((text) => text.length)), gap: 6, space: 24, ...(!props.readings && { incrs: props.counts ? wholeSteps : [0.1, 0.2, 0.5, ...wholeSteps] }), values: (_, splits) => splits.map((v) => props.format(v * unit.value)) },

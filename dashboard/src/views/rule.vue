@@ -36,6 +36,9 @@ watchEffect(() => {
 	if (data.value?.counters.dead_letters || (data.value !== undefined && hasAlert.value)) hasHadLetters.value = true
 })
 
+const letters = useTemplateRef('letters')
+const missing = computed(() => (data.value?.missing_fields?.length ? r.missing_fields(plain(data.value.missing_fields.join(', '))) : undefined))
+
 // Delete names the version in `data`, so it has to wait for a save that is under way.
 const form = useTemplateRef('form')
 
@@ -82,6 +85,11 @@ const errors: Column<Schemas['RuleError']>[] = [
 		<template v-if="data">
 			<Notice v-if="data.problem" tone="critical">{{ sentence(data.problem) }}</Notice>
 			<Notice v-for="warning in data.warnings" :key="warning" tone="warning">{{ sentence(warning) }}</Notice>
+			<Notice v-if="missing" tone="warning">{{ missing }}</Notice>
+			<Notice v-if="data.counters.dead_letters" tone="warning">
+				{{ r.own_letters(count(data.counters.dead_letters)) }}
+				<template #actions><button type="button" @click="letters?.$el.scrollIntoView()">{{ r.show_letters }}</button></template>
+			</Notice>
 			<template v-for="sink in sinks" :key="sink.name">
 				<Notice v-if="isFailing(sink) || sink.state === 'stopped'" :tone="isFailing(sink) ? 'critical' : 'warning'">
 					{{ isFailing(sink) ? r.sink_fails(sink.name, count(sink.queue)) : r.sink_stopped(sink.name, count(sink.queue)) }} {{ isFailing(sink) && sink.error ? sentence(plain(sink.error)) : '' }}
@@ -99,6 +107,6 @@ const errors: Column<Schemas['RuleError']>[] = [
 			</Card>
 		</template>
 		<Card v-else flush><Empty :text="data === null ? r.not_defined : t.common.loading" /></Card>
-		<DeadLetters v-if="data?.dead_letters || hasHadLetters" kind="rule" :name="name" titled />
+		<DeadLetters v-if="data?.dead_letters || hasHadLetters" ref="letters" kind="rule" :name="name" :caution="missing && `${missing} ${r.retry_lacks}`" titled />
 	</Page>
 </template>

@@ -29,8 +29,10 @@ type Zone struct {
 	MaxPayloadSize       int64 // bytes; 0 is no limit
 	StrictTopics         bool
 	StrictMessages       bool // strict_topics = auto
-	MaxClientIDLen       int  // bytes
-	MaxTopicLevels       int  // 0 is no limit
+	Origin               bool
+	TrustOrigin          bool
+	MaxClientIDLen       int // bytes
+	MaxTopicLevels       int // 0 is no limit
 	MaxQoS               int
 	MaxTopicAlias        int
 	RetainAvailable      bool
@@ -91,6 +93,8 @@ func (c *Config) Zone(name string) Zone {
 		MaxPayloadSize:       c.Bytes(p + "max_payload_size"),
 		StrictTopics:         c.Bool(p + "strict_topics"),
 		StrictMessages:       c.IsAuto(p + "strict_topics"),
+		Origin:               c.Bool(p + "origin"),
+		TrustOrigin:          c.Bool(p + "trust_origin"),
 		MaxClientIDLen:       c.Int(p + "max_clientid_len"),
 		MaxTopicLevels:       c.Int(p + "max_topic_levels"),
 		MaxQoS:               c.Int(p + "max_qos_allowed"),

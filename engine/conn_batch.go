@@ -74,19 +74,20 @@ type Batch struct {
 	name        []byte // scratch: a topic name
 	alias       []byte // scratch: the topic that an alias stands for
 
-	in     packet.Publish // the current incoming PUBLISH
-	ack    packet.Ack
-	out    packet.Publish    // scratch: a PUBLISH for one subscriber
-	origin packet.Properties // scratch: the properties of a message for another node
-	toPeer originEncoder
-	ofPeer originDecoder
-	msg    Message    // the current message, as hooks see it
-	info   ClientInfo // describes the connection in described
-	fanout fanout     // delivery state of the current message
-	fed    fanout     // delivery state of a queued or retained message
-	passed fanout     // delivery state of a message that changes its member in a share group
-	bytes  []byte     // scratch: one encoded packet
-	events []event
+	in         packet.Publish // the current incoming PUBLISH
+	ack        packet.Ack
+	out        packet.Publish    // scratch: a PUBLISH for one subscriber
+	properties packet.Properties // scratch: the properties of a message for another node
+	stamped    packet.Properties // scratch: the properties of msg with its origin
+	toPeer     envelopeEncoder
+	ofPeer     envelopeDecoder
+	msg        Message    // the current message, as hooks see it
+	info       ClientInfo // describes the connection in described
+	fanout     fanout     // delivery state of the current message
+	fed        fanout     // delivery state of a queued or retained message
+	passed     fanout     // delivery state of a message that changes its member in a share group
+	bytes      []byte     // scratch: one encoded packet
+	events     []event
 
 	described *Conn // connection whose access was last checked in this round
 	permit    permit

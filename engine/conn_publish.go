@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
@@ -100,6 +101,10 @@ func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	}
 	if z.StrictMode && p.CheckPayload() != nil {
 		return c.reject(b, p, packet.PayloadFormatInvalid)
+	}
+	if b.e.origins.isOn.Load() {
+		b.stamped = slices.Grow(b.stamped[:0], len(m.Properties)+usualOriginSize)
+		c.stampOrigin(b.stamped, m)
 	}
 	return c.authorizeAndRoute(b, p, z, en, 0)
 }

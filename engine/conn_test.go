@@ -371,11 +371,11 @@ func TestFramesAreReused(t *testing.T) {
 	}
 }
 
-// Each message on a link keeps its own origin, whatever it has in common with the previous one.
+// Each message on a link keeps its own envelope, whatever it has in common with the previous one.
 func TestOriginsAreReused(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
-	var enc originEncoder
-	var dec originDecoder
+	var enc envelopeEncoder
+	var dec envelopeDecoder
 	var in packet.Publish
 	for range 5000 {
 		m := &Message{
@@ -383,7 +383,7 @@ func TestOriginsAreReused(t *testing.T) {
 			Inside: r.IntN(5) == 0, At: time.Unix(oneOf[int64](r, 1e9, 1e9, 1e9+1), 0), Properties: oneOf(r, nil, nil, packet.Properties{}.AddUser("k", "v")),
 		}
 		g := oneOf(r, nil, nil, remoteGroup("$share/g/t"))
-		properties, qos := append(enc.appendOrigin(nil, m, g, 0, false), m.Properties...), packet.QoS(r.IntN(2))
+		properties, qos := append(enc.appendEnvelope(nil, m, g, 0, false), m.Properties...), packet.QoS(r.IntN(2))
 		head, _ := packet.AppendPlainV5(nil, qos, "t", properties, 1)
 		out := &packet.Publish{Topic: []byte("t"), QoS: qos, Properties: properties, Payload: []byte("x")}
 		if want := out.AppendHead(nil, packet.V5); !bytes.Equal(head, want) {
@@ -397,7 +397,7 @@ func TestOriginsAreReused(t *testing.T) {
 			t.Fatalf("cannot decode % x: %v", frame, err)
 		}
 		got := &Message{Properties: in.Properties}
-		o, ok := dec.cutOrigin(got, 2e18)
+		o, ok := dec.cutEnvelope(got, 2e18)
 		if !ok || got.From != m.From || got.Username != m.Username || got.HasUsername != m.HasUsername || got.Inside != m.Inside ||
 			!got.At.Equal(m.At) || !bytes.Equal(got.Properties, m.Properties) || (o.share == "$share/g/t") != (g != nil) {
 			t.Fatalf("got %+v for %q, want %+v", got, o.share, m)

@@ -107,6 +107,7 @@ type Engine struct {
 	woke                             atomic.Int64 // when the last stall ended (see stallLimit); keep-alives restart from it
 	settings                         atomic.Pointer[Settings]
 	zones                            zoneTable
+	origins                          *originSwitch
 	limitsVersion                    atomic.Uint32 // incremented when a zone, a listener or a tenant has changed
 	buckets                          keptBuckets
 	mountpoints                      mountpoints
@@ -201,6 +202,9 @@ func New(o Options) (*Engine, error) { return newEngine(o, nil) }
 func newEngine(o Options, g *guest) (*Engine, error) {
 	e := &Engine{node: o.Node, version: o.Version, descr: o.SysDescr, log: o.Logger, now: o.Now, guest: g, stopped: make(chan struct{})}
 	e.makeShards()
+	if e.origins = new(originSwitch); g != nil {
+		e.origins = g.host.origins
+	}
 	e.mayRest, e.scheduler.OnWake, e.ticks.wake = o.MayRest, e.resumeTicks, make(chan struct{}, 1)
 	if e.node == "" {
 		e.node = "emqx@127.0.0.1"

@@ -232,6 +232,10 @@ type Zone struct {
 	// one. A message that nobody can send again, such as a will or one from another node, is queued beyond the limit.
 	RefuseWhenFull bool
 
+	// Origin gives MQTT 5.0 subscribers the origin of each message. One that a trusted sender has claimed is passed on in any case.
+	// TrustOrigin believes the origins that the zone's clients claim. With either in any zone, the engine removes all others.
+	Origin, TrustOrigin bool
+
 	PublishLimit RateLimit // PUBLISH packets per client; a faster client is slowed down
 }
 
@@ -363,6 +367,7 @@ func (e *Engine) SetZone(name string, z Zone) error {
 	z.attributes, _ = clientattr.Parse(z.ClientAttributes) // it has been validated
 	z.QueuePriorities = maps.Clone(z.QueuePriorities)
 	e.zones.put(name, z, e.noteLimitsChanged)
+	e.refreshOrigins()
 	return nil
 }
 

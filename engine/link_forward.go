@@ -11,35 +11,37 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/origin"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// A message is sent over a link as a PUBLISH. Metadata that MQTT has no field for is carried in user properties that
+// A message is sent over a link as a PUBLISH. Metadata that MQTT has no field for is carried in its envelope: user properties that
 // precede the message's own.
 //
 // The first property has the flags and the time of receipt as its name, and the publisher's client ID as its value. The
 // second has the publisher's username as its name, and the shared subscription or control message, if any, as its
 // value. A retained message has a third property with its stamp and QoS; the peer then stores the message as well as
-// delivering it. With originState, the peer only stores it.
+// delivering it. With envelopeState, the peer only stores it.
 
 // Flags in the name of the first property, and other reserved values.
 const (
-	originUsername = 1 << 0
-	originInside   = 1 << 1
-	originStamp    = 1 << 2 // a third property follows
-	originState    = 1 << 3 // the packet replicates a topic's retained state and goes to no subscriber
-	originDeclined = 1 << 6 // see share_declined.go
+	envelopeUsername = 1 << 0
+	envelopeInside   = 1 << 1
+	envelopeStamp    = 1 << 2 // a third property follows
+	envelopeState    = 1 << 3 // the packet replicates a topic's retained state and goes to no subscriber
+	envelopeNoOrigin = 1 << 4 // cleared if the message has a checked origin; release 0.13.0 always sets it
+	envelopeDeclined = 1 << 6 // see share_declined.go
 
-	originSync      = "8" // name of the first property in a packet that compares retained messages
-	originRequested = "?" // follows the QoS if the peer requested this retained state
+	envelopeSync      = "8" // name of the first property in a packet that compares retained messages
+	envelopeRequested = "?" // follows the QoS if the peer requested this retained state
 )
 
-// originEncoder encodes the first two properties, and keeps the result. The messages of a round have the same time, and those
+// envelopeEncoder encodes the first two properties, and keeps the result. The messages of a round have the same time, and those
 // of a read also have the same publisher, so most messages need no encoding (BenchmarkLink).
-type originEncoder struct {
+type envelopeEncoder struct {
 	at    int64
 	flags byte
 	name  []byte // of the first property, which encodes the two fields above
@@ -48,20 +50,23 @@ type originEncoder struct {
 	encoded               packet.Properties
 }
 
-// encode returns the first two properties of m, which are valid until the next call. with is originStamp, originState or 0.
-func (x *originEncoder) encode(m *Message, g *shareGroup, with byte) packet.Properties {
+// encode returns the first two properties of m, which are valid until the next call. with is envelopeStamp, envelopeState or 0.
+func (x *envelopeEncoder) encode(m *Message, g *shareGroup, with byte) packet.Properties {
 	flags := byte('0') | with
 	if m.HasUsername {
-		flags |= originUsername
+		flags |= envelopeUsername
+	}
+	if origin.IsChecked(m.Properties) {
+		flags &^= envelopeNoOrigin
 	}
 	if m.Inside {
-		flags |= originInside
+		flags |= envelopeInside
 	}
 	share := ""
 	if g != nil {
 		share = g.subscription()
 		if message.FlagsOf(m).Declined {
-			flags |= originDeclined
+			flags |= envelopeDeclined
 		}
 	}
 	if at := m.At.UnixNano(); at != x.at || flags != x.flags {
@@ -74,8 +79,8 @@ func (x *originEncoder) encode(m *Message, g *shareGroup, with byte) packet.Prop
 	return x.encoded
 }
 
-// appendOrigin appends the metadata properties of m. with is originStamp, originState or 0.
-func (x *originEncoder) appendOrigin(dst packet.Properties, m *Message, g *shareGroup, with byte, requested bool) packet.Properties {
+// appendEnvelope appends the metadata properties of m. with is envelopeStamp, envelopeState or 0.
+func (x *envelopeEncoder) appendEnvelope(dst packet.Properties, m *Message, g *shareGroup, with byte, requested bool) packet.Properties {
 	dst = append(dst, x.encode(m, g, with)...)
 	if with == 0 {
 		return dst
@@ -83,7 +88,7 @@ func (x *originEncoder) appendOrigin(dst packet.Properties, m *Message, g *share
 	var scratch [32]byte
 	more := string(rune('0' + m.QoS))
 	if requested {
-		more += originRequested
+		more += envelopeRequested
 	}
 	return dst.AddUser(string(message.StateOf(m).Stamp.Append(scratch[:0])), more)
 }
@@ -92,10 +97,10 @@ func (x *originEncoder) appendOrigin(dst packet.Properties, m *Message, g *share
 func (c *Conn) forwardedProperties(b *Batch, k *fanout, retain bool) packet.Properties {
 	with := byte(0)
 	if retain && message.StateOf(k.m).Stamp != (Stamp{}) {
-		with = originStamp
+		with = envelopeStamp
 	}
-	b.origin = append(b.toPeer.appendOrigin(b.origin[:0], b.e.onCurrentClock(k.m), k.group, with, false), k.m.Properties...)
-	return b.origin
+	b.properties = append(b.toPeer.appendEnvelope(b.properties[:0], b.e.onCurrentClock(k.m), k.group, with, false), origin.Unmarked(k.m.Properties)...)
+	return b.properties
 }
 
 // text returns s if it is a valid MQTT string, and "" otherwise.
@@ -125,28 +130,29 @@ func cutUser(p []byte) (name, value, rest []byte, ok bool) {
 	return name, value, p, true
 }
 
-// origin is the metadata from appendOrigin that Message has no field for.
-type origin struct {
+// envelope is the metadata from appendEnvelope that Message has no field for.
+type envelope struct {
 	share     string // the shared subscription or control message, or ""
-	state     bool   // see originState
-	requested bool   // see originRequested
+	state     bool   // see envelopeState
+	requested bool   // see envelopeRequested
 }
 
-// originDecoder decodes the first two properties, and keeps the result for the same reason as originEncoder.
-type originDecoder struct {
+// envelopeDecoder decodes the first two properties, and keeps the result for the same reason as envelopeEncoder.
+type envelopeDecoder struct {
 	encoded               packet.Properties // empty until the first success
 	name                  []byte            // of the first property
 	at                    int64
 	from, username, share string
+	marked                packet.Properties // scratch: the properties of a message that has an origin
 }
 
 // holds reports whether p begins with the properties that x has decoded.
-func (x *originDecoder) holds(p []byte) bool {
+func (x *envelopeDecoder) holds(p []byte) bool {
 	return len(x.encoded) > 0 && bytes.HasPrefix(p, x.encoded)
 }
 
 // decode decodes the start of the valid properties p. If it returns false, x is unchanged.
-func (x *originDecoder) decode(p []byte) bool {
+func (x *envelopeDecoder) decode(p []byte) bool {
 	name, from, rest, ok1 := cutUser(p)
 	username, share, rest, ok2 := cutUser(rest)
 	if !ok1 || !ok2 || len(name) < 2 {
@@ -164,10 +170,10 @@ func (x *originDecoder) decode(p []byte) bool {
 	return true
 }
 
-// cutOrigin removes the metadata properties from m and decodes them into m and o. x holds the first two.
-func (x *originDecoder) cutOrigin(m *Message, now int64) (o origin, ok bool) {
+// cutEnvelope removes the metadata properties from m and decodes them into m and o. x holds the first two.
+func (x *envelopeDecoder) cutEnvelope(m *Message, now int64) (o envelope, ok bool) {
 	flags, rest := x.name[0], m.Properties[len(x.encoded):]
-	if o.share, o.state = x.share, flags&originState != 0; o.state || flags&originStamp != 0 {
+	if o.share, o.state = x.share, flags&envelopeState != 0; o.state || flags&envelopeStamp != 0 {
 		var change, more []byte
 		if change, more, rest, ok = cutUser(rest); !ok || len(more) == 0 || more[0]-'0' > 2 {
 			return o, false
@@ -176,18 +182,21 @@ func (x *originDecoder) cutOrigin(m *Message, now int64) (o origin, ok bool) {
 			return o, false
 		}
 		if o.state {
-			m.QoS, o.requested = packet.QoS(more[0]-'0'), string(more[1:]) == originRequested
+			m.QoS, o.requested = packet.QoS(more[0]-'0'), string(more[1:]) == envelopeRequested
 		}
 	}
 	at := min(x.at, now) // the peer's clock may be ahead
 	m.From, m.Username = x.from, x.username
-	m.HasUsername, m.Inside = flags&originUsername != 0, flags&originInside != 0
-	message.FlagsOf(m).Declined = flags&originDeclined != 0
+	m.HasUsername, m.Inside = flags&envelopeUsername != 0, flags&envelopeInside != 0
+	message.FlagsOf(m).Declined = flags&envelopeDeclined != 0
 	m.At = time.Unix(0, at)
 	if m.HasExpiry { // the peer sent the remaining time, but Expiry counts from m.At
 		m.Expiry = uint32(min(int64(m.Expiry)+(now-at)/int64(time.Second), 0xFFFFFFFF))
 	}
-	m.Properties = rest
+	if m.Properties = rest; flags&envelopeNoOrigin == 0 {
+		x.marked = origin.AppendMarked(x.marked[:0], rest)
+		m.Properties = x.marked
+	}
 	return o, true
 }
 
@@ -198,7 +207,7 @@ func (x *originDecoder) cutOrigin(m *Message, now int64) (o origin, ok bool) {
 // instead of being rejected, so that the peer keeps it.
 func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	p := &b.in
-	// Consecutive messages often have the same origin, whose properties are then validated and decoded only once.
+	// Consecutive messages often have the same envelope, whose properties are then validated and decoded only once.
 	p.KnownUser = b.ofPeer.encoded
 	err := p.Decode(c.version, flags, body)
 	p.KnownUser = nil
@@ -213,7 +222,7 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	m.Payload, m.QoS, m.Retain, m.Dup = p.Payload, p.QoS, p.Retain, p.Dup
 	m.HasExpiry, m.Expiry, m.Properties = p.HasExpiry, p.Expiry, p.Properties
 	if !b.ofPeer.holds(p.Properties) && !b.ofPeer.decode(p.Properties) {
-		if name, kind, _, ok := cutUser(p.Properties); ok && string(name) == originSync {
+		if name, kind, _, ok := cutUser(p.Properties); ok && string(name) == envelopeSync {
 			return c.handleSync(b, string(kind), p.Payload)
 		}
 		return c.fail(b, packet.ProtocolError)
@@ -222,7 +231,7 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		return ReadOn
 	}
 	message.StateOf(m).Skew = b.e.timeline.Skew()
-	o, ok := b.ofPeer.cutOrigin(m, b.now+message.StateOf(m).Skew)
+	o, ok := b.ofPeer.cutEnvelope(m, b.now+message.StateOf(m).Skew)
 	if !ok {
 		return c.fail(b, packet.ProtocolError)
 	}

@@ -13,8 +13,8 @@ const syncTopic = LinkPrefix
 
 // sendSync sends a sync packet.
 func (c *Conn) sendSync(b *Batch, kind byte, body []byte) {
-	b.origin = packet.Properties(b.origin[:0]).AddUser(originSync, string(kind))
-	p := packet.Publish{Topic: []byte(syncTopic), Payload: body, Properties: b.origin}
+	b.properties = packet.Properties(b.properties[:0]).AddUser(envelopeSync, string(kind))
+	p := packet.Publish{Topic: []byte(syncTopic), Payload: body, Properties: b.properties}
 	c.sendToPeer(b, p.Append(nil, c.version))
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/origin"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -176,7 +177,8 @@ func findCaller(callers []*PendingReply, m *Message) (fallback *PendingReply) {
 
 // isCommand reports whether a message with the caller's Correlation Data is its own command.
 func (p *PendingReply) isCommand(m *Message) bool {
-	return m.Inside && bytes.Equal(m.Properties, p.match.Command.Properties) && bytes.Equal(m.Payload, p.match.Command.Payload)
+	return m.Inside && bytes.Equal(origin.Remove(m.Properties), origin.Remove(p.match.Command.Properties)) &&
+		bytes.Equal(m.Payload, p.match.Command.Payload)
 }
 
 // acquire returns the subscription to a filter, which it adds if necessary.

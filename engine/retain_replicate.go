@@ -8,6 +8,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/origin"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retained"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/retainsync"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -216,8 +217,8 @@ func (c *Conn) sendRetained(b *Batch, m *Message, asked bool) {
 	if message.StateOf(m).Stamp == (Stamp{}) {
 		return
 	}
-	b.origin = append(b.toPeer.appendOrigin(b.origin[:0], b.e.onCurrentClock(m), nil, originState, asked), m.Properties...)
-	p := packet.Publish{Topic: []byte(m.Topic), Payload: m.Payload, Retain: true, Properties: b.origin, HasExpiry: m.HasExpiry}
+	b.properties = append(b.toPeer.appendEnvelope(b.properties[:0], b.e.onCurrentClock(m), nil, envelopeState, asked), origin.Unmarked(m.Properties)...)
+	p := packet.Publish{Topic: []byte(m.Topic), Payload: m.Payload, Retain: true, Properties: b.properties, HasExpiry: m.HasExpiry}
 	if m.HasExpiry {
 		p.Expiry = message.Remaining(m, b.now)
 	}

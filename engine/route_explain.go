@@ -189,7 +189,7 @@ func (c *Conn) foresee(b *Batch, k *fanout, d *delivery, qos packet.QoS, size in
 	}
 	retain := k.m.Retain && d.rap
 	var head []byte
-	if d.ids == nil && !c.shaped {
+	if c.sharesHeader(k, d.ids) {
 		head = k.frame(b, c.version == packet.V5, qos, retain).b
 	} else {
 		var fresh bool

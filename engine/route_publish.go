@@ -205,6 +205,7 @@ func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if !unattended || own.At.IsZero() { // wills and delayed messages are on the timeline already
 		b.adoptReceived(&own)
 	}
+	b.e.origins.stampInjected(&own, unattended)
 	if h := b.e.hooks.Load(); (len(h.publish) > 0 || h.validates) && !m.Sys {
 		if !unattended && h.screensDelayed(own.Topic) {
 			if invalid, _ := orWaiting(h.early, b.derivation.mayWait).ValidateDelayed(&own, false); invalid != nil {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -543,7 +544,7 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	var at int     // the offset of the packet identifier in head
 	var fresh bool // head introduces a new topic alias
 	switch {
-	case ids == nil && !c.shaped: // the receivers of a message share this header
+	case c.sharesHeader(k, ids):
 		f := k.frame(b, c.version == packet.V5, qos, retain)
 		head, at = f.b, f.id
 	case ids == nil && c.link != nil && !retain && len(k.m.Properties) == 0 && !k.m.HasExpiry: // a faster shape (BenchmarkLink)
@@ -606,7 +607,12 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	return sent
 }
 
-// shape encodes a header for this client alone, applying its mountpoint, topic alias and subscription identifiers.
+// sharesHeader reports whether c gets the header that the receivers of the message of k have in common.
+func (c *Conn) sharesHeader(k *fanout, ids *[]uint32) bool {
+	return ids == nil && !c.shaped && (len(k.m.Properties) == 0 || !c.l.e.origins.affects(k.m.Properties))
+}
+
+// shape encodes a header for this client alone, applying its mountpoint, topic alias, subscription identifiers and setting for origins.
 // fresh reports a new topic alias, which the caller must remove if it does not send the packet. c.mu is held.
 func (c *Conn) shape(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain bool) (head []byte, fresh bool) {
 	m := k.m
@@ -617,10 +623,15 @@ func (c *Conn) shape(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	if p.HasExpiry {
 		p.Expiry = message.Remaining(m, k.now)
 	}
+	var bare packet.Properties // without the origin
 	if c.link != nil {
 		p.Properties = c.forwardedProperties(b, k, retain)
-	} else if c.tenant != nil && len(m.Properties) > 0 {
-		p.Properties = c.unmountResponseTopic(m.Properties)
+		bare = p.Properties
+	} else if len(m.Properties) > 0 {
+		if c.tenant != nil {
+			p.Properties = c.unmountResponseTopic(m.Properties)
+		}
+		p.Properties, bare = c.selectOrigin(p.Properties)
 	}
 	name := m.Topic[len(c.mountpoint):] // the caller has checked mayReceive
 	p.TopicAlias, p.SubscriptionIDs = 0, nil
@@ -637,6 +648,9 @@ func (c *Conn) shape(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	}
 	b.name = append(b.name[:0], name...)
 	p.Topic = b.name
+	if len(bare) < len(p.Properties) && p.Size(c.version) > int(cmp.Or(c.maxPacket, packet.MaxRemaining)) {
+		p.Properties = bare
+	}
 	b.bytes = p.AppendHead(b.bytes[:0], c.version)
 	p.SubscriptionIDs = nil
 	return b.bytes, fresh

@@ -73,7 +73,7 @@ func (c *Conn) loginDenies(w *will, describe func() ClientInfo) bool {
 // newWill copies the will of a CONNECT.
 func (c *Conn) newWill(w *packet.Will, r *ConnectRequest) *will {
 	properties, _ := c.mountResponseTopic(w.Properties) // the will matters more than a response to it
-	return &will{
+	out := &will{
 		delay: w.Delay, lacksAccount: c.login().account == NoAccount,
 		m: Message{
 			Topic: c.l.e.MountTopic(c.mountpoint, w.Topic), Payload: append([]byte(nil), w.Payload...), QoS: w.QoS, Retain: w.Retain,
@@ -81,6 +81,10 @@ func (c *Conn) newWill(w *packet.Will, r *ConnectRequest) *will {
 			HasExpiry: w.HasExpiry, Expiry: w.Expiry, Properties: append([]byte(nil), properties...),
 		},
 	}
+	if c.l.e.origins.isOn.Load() {
+		c.stampOrigin(nil, &out.m)
+	}
+	return out
 }
 
 // checkWill checks a will, which may be nil, against the zone's limits.

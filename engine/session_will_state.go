@@ -374,6 +374,7 @@ func (b *Batch) tryWill(w *will, isPostponed bool) (q *backend.Lookup, done bool
 	}
 	own := *m // a record of the will may be staged meanwhile
 	b.setReceived(&own)
+	dateWill(&own)
 	b.willOf = cmp.Or(w.connection, b.wall()/int64(time.Microsecond))
 	_, err := b.inject(&own, true)
 	if b.willOf = 0; err != nil {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/origin"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/queue"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/routesync"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
@@ -581,10 +582,10 @@ func (g *shareGroup) hasMember(u *sub) bool {
 	return g.lists(u) || slices.ContainsFunc(g.members, func(m member) bool { return m.s == u.s })
 }
 
-// packetSize returns the size of m as an MQTT 5 PUBLISH with QoS 1, without a topic alias or a subscription identifier.
+// packetSize returns the size of m as an MQTT 5 PUBLISH with QoS 1, without a topic alias, a subscription identifier or an origin.
 func packetSize(m *Message) int {
 	withLength := func(n int) int { return n + max((bits.Len(uint(n))+6)/7, 1) }
-	properties := len(m.Properties)
+	properties := len(origin.Rest(m.Properties))
 	if m.HasExpiry {
 		properties += 5
 	}

@@ -512,7 +512,7 @@ func (r *reader) prepare(b *Batch, x *StreamMessage, sl *slot) bool {
 // replayedMessage returns x as a replayed message, with or without its position and the mark of a gap. The caller owns the reference.
 func (b *Batch) replayedMessage(x *StreamMessage, position, gap bool) *refMessage {
 	var digits [20]byte
-	p := packet.Properties(b.origin[:0]).AddExceptUser(x.Properties, propertyOffset, propertyTime, propertyGap)
+	p := packet.Properties(b.properties[:0]).AddExceptUser(x.Properties, propertyOffset, propertyTime, propertyGap)
 	if position {
 		p = p.AddUser(propertyOffset, string(strconv.AppendUint(digits[:0], x.Offset, 10)))
 		p = p.AddUser(propertyTime, string(strconv.AppendInt(digits[:0], x.At.UnixMilli(), 10)))
@@ -521,7 +521,7 @@ func (b *Batch) replayedMessage(x *StreamMessage, position, gap bool) *refMessag
 		p = p.AddUser(propertyGap, "1")
 	}
 	m := x.Message
-	b.origin, m.Properties = p, p
+	b.properties, m.Properties = p, p
 	b.adoptReceived(&m)
 	if len(m.Payload) >= largePayload { // all live readers share it
 		m.Properties = append([]byte(nil), p...)

@@ -82,7 +82,10 @@ func (n *Node) startAccess() {
 }
 
 // applyLevel keeps the engine from storing what an older member could not read.
-func (n *Node) applyLevel() { n.engine.StoreGroupGrants(n.meta.HasLevel(featurelevel.GroupGrants)) }
+func (n *Node) applyLevel() {
+	n.engine.StoreGroupGrants(n.meta.HasLevel(featurelevel.GroupGrants))
+	n.engine.StoreOrigins(n.meta.HasLevel(featurelevel.Origins))
+}
 
 // membershipTime returns the time by which memberships expire: the node's own time, or the cluster's if that is later. It needs no other node.
 func (n *Node) membershipTime() time.Time {

@@ -95,6 +95,7 @@ func zone(c config.Zone) engine.Zone {
 	z.EnableACL, z.ACLWideFilters, z.ACLSuspendFilters = c.EnableACL, c.ACLWideFilters, c.ACLSuspendFilters
 	z.EnableBan = c.EnableBan
 	z.StrictTopics, z.StrictMessages, z.MaxPayloadSize = c.StrictTopics, c.StrictMessages, int(c.MaxPayloadSize)
+	z.Origin, z.TrustOrigin = c.Origin, c.TrustOrigin
 	z.HideFigures = !c.EnableStats
 	z.ACLDenyAction = engine.DenyIgnore
 	if c.ACLDisconnect {

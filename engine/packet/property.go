@@ -230,9 +230,12 @@ type Properties []byte
 
 const forwarded = propertySet(1<<PropPayloadFormat | 1<<PropContentType | 1<<PropResponseTopic | 1<<PropCorrelationData | 1<<PropUser)
 
+// readable adds the property with which a server may mark a message internally. Decode never leaves it in Properties.
+const readable = forwarded | 1<<PropSubscriptionID
+
 // find returns the first property with that identifier.
 func (p Properties) find(id PropertyID) (v property, ok bool) {
-	for r := (properties{rest: p, allowed: forwarded, repeat: forwarded}); len(r.rest) > 0; {
+	for r := (properties{rest: p, allowed: readable, repeat: readable}); len(r.rest) > 0; {
 		v, err := r.next()
 		if err != nil {
 			return property{}, false
@@ -271,7 +274,7 @@ func (p Properties) CorrelationData() []byte {
 // User iterates over the user properties, name and value, in order. Both alias p.
 func (p Properties) User() iter.Seq2[[]byte, []byte] {
 	return func(yield func(name, value []byte) bool) {
-		for r := (properties{rest: p, allowed: forwarded, repeat: forwarded}); len(r.rest) > 0; {
+		for r := (properties{rest: p, allowed: readable, repeat: readable}); len(r.rest) > 0; {
 			v, err := r.next()
 			if err != nil || v.id == PropUser && !yield(v.data, v.value) {
 				return
@@ -298,7 +301,7 @@ func (p Properties) AddResponseTopic(s string) Properties {
 // WithResponseTopic returns a copy of p in which s replaces the response topic, if there is one. An empty s removes it.
 func (p Properties) WithResponseTopic(s string) Properties {
 	out := make(Properties, 0, len(p)+len(s))
-	for r := (properties{rest: p, allowed: forwarded, repeat: forwarded}); len(r.rest) > 0; {
+	for r := (properties{rest: p, allowed: readable, repeat: readable}); len(r.rest) > 0; {
 		from := r.rest
 		v, err := r.next()
 		if err != nil {
@@ -325,7 +328,7 @@ func (p Properties) AddUser(name, value string) Properties {
 
 // AddExceptUser appends the properties in other, except for the user properties that have one of the given names.
 func (p Properties) AddExceptUser(other Properties, names ...string) Properties {
-	for r := (properties{rest: other, allowed: forwarded, repeat: forwarded}); len(r.rest) > 0; {
+	for r := (properties{rest: other, allowed: readable, repeat: readable}); len(r.rest) > 0; {
 		from := r.rest
 		v, err := r.next()
 		if err != nil {

@@ -33,4 +33,6 @@ const (
 	SharedLinkCommits = 20
 	// SiteReports adds the keys report_topic and report_interval of a bridge.
 	SiteReports = 20
+	// Origins is for the origin that is stored with a message, and for the keys origin and trust_origin of a bridge.
+	Origins = 20
 )

@@ -119,10 +119,14 @@ type queueSettings struct {
 	MaxBytes int64    `json:"max_bytes,omitempty"`
 	// Destination is the digest of the address and the username. It is empty in a lease of release 0.12.0.
 	Destination string `json:"destination,omitempty"`
+	// With either of these, every node gives its messages an origin when they arrive.
+	Origin      bool `json:"origin,omitempty"`
+	TrustOrigin bool `json:"trust_origin,omitempty"`
 }
 
 func (q queueSettings) equal(other queueSettings) bool {
-	return slices.Equal(q.Forwards, other.Forwards) && q.MaxLen == other.MaxLen && q.MaxBytes == other.MaxBytes && q.Destination == other.Destination
+	return slices.Equal(q.Forwards, other.Forwards) && q.MaxLen == other.MaxLen && q.MaxBytes == other.MaxBytes && q.Destination == other.Destination &&
+		q.Origin == other.Origin && q.TrustOrigin == other.TrustOrigin
 }
 
 // plan is the desired state of a bridge: its settings with the overrides applied.
@@ -197,6 +201,7 @@ func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	}
 	b.declareDestination(p, synced)
 	before := b.plan.Swap(&p)
+	b.queue.SetOrigins(p.Origin, p.TrustOrigin)
 	if p.known {
 		b.limitQueue(p.queueSettings)
 	}

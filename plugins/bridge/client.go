@@ -58,17 +58,18 @@ type client struct {
 	// On the last connection, the remote broker has accepted a message, and has left one unanswered.
 	delivered, interrupted bool
 
-	mu         sync.Mutex // guards the fields below
-	up         bool
-	address    string // of the last accepted CONNECT, without secrets
-	lastErr    error  // why the bridge is disconnected
-	refused    error  // a subscription that the remote broker refused on this connection
-	stalled    error  // why the bridge holds rejected messages
-	overQuota  error  // why the remote broker has accepted nothing for a while
-	heldUp     error  // why the messages of a topic are set aside
-	echoing    error  // why the remote broker sends the bridge's own messages back
-	unreported error  // why the remote broker does not get the reports
-	blocked    bool   // several messages in a row were rejected
+	mu           sync.Mutex // guards the fields below
+	up           bool
+	address      string // of the last accepted CONNECT, without secrets
+	lastErr      error  // why the bridge is disconnected
+	refused      error  // a subscription that the remote broker refused on this connection
+	stalled      error  // why the bridge holds rejected messages
+	overQuota    error  // why the remote broker has accepted nothing for a while
+	heldUp       error  // why the messages of a topic are set aside
+	echoing      error  // why the remote broker sends the bridge's own messages back
+	unreported   error  // why the remote broker does not get the reports
+	lacksOrigins error  // why the connection cannot carry origins
+	blocked      bool   // several messages in a row were rejected
 }
 
 func startClient(b *bridge) *client {
@@ -127,6 +128,7 @@ func (c *client) health() (all []plugins.Outage) {
 	add("a subscription of "+c.title, "a subscription of "+c.title+" was refused", c.refused, true)
 	add("messages of "+c.title, "remote broker of "+c.title+" is not accepting messages", cmp.Or(c.stalled, c.heldUp, c.overQuota), false)
 	add("echoes of "+c.title, "remote broker of "+c.title+" sends the bridge's own messages back", c.echoing, true)
+	add("origins of "+c.title, c.title+" cannot carry the origins of messages", c.lacksOrigins, true)
 	if add("reports of "+c.title, "remote broker of "+c.title+" is not accepting its reports", c.unreported, true); c.unreported != nil {
 		all[len(all)-1].Minor = true
 	}

@@ -199,6 +199,10 @@ func (p *plugin) PutBridge(ctx context.Context, bridge string, values map[string
 		if err := p.env.Store.RequireLevel(ctx, featurelevel.BridgeSessions); err != nil {
 			return err
 		}
+	case stored["origin"] != "", stored["trust_origin"] != "":
+		if err := p.env.Store.RequireLevel(ctx, featurelevel.Origins); err != nil {
+			return err
+		}
 	}
 	if stored[reportKey] != "" || stored["report_interval"] != "" {
 		if err := p.env.Store.RequireLevel(ctx, featurelevel.SiteReports); err != nil {

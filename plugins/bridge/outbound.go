@@ -122,7 +122,7 @@ func (r *relay) prepare(p *packet.Publish) error {
 	if len(p.Topic) == 0 || len(p.Topic) > packet.MaxString {
 		return errors.New("the topic is empty or too long after applying strip_prefix and mountpoint")
 	}
-	if size := p.Size(r.remote.Version()); size > r.limits.size {
+	if size := r.fitOrigin(p); size > r.limits.size {
 		return fmt.Errorf("the message is too large for the remote broker: it has %d bytes, and the limit is %d", size, r.limits.size)
 	}
 	return nil

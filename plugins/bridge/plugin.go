@@ -117,6 +117,7 @@ func (p *plugin) Stop(ctx context.Context) error {
 		if switched && !active {
 			b.updateLease(ctx, outbox.Read(p.env.Store), plan{})
 			b.setForwards(nil)
+			b.queue.SetOrigins(false, false)
 		}
 		b.queue.KeepAdopted(nil)
 		b.queue.PassOn("")

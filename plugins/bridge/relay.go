@@ -97,6 +97,7 @@ func (r *relay) run(ctx context.Context) (err error) {
 	r.triage.reconnect(r.now)
 	r.resumeHolds()
 	r.window = r.wantedWindow()
+	r.prepareOrigins()
 	if r.local, err = outbox.Attach(ctx, r.outbox, r.window); err != nil {
 		return err
 	}

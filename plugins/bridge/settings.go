@@ -121,6 +121,14 @@ func keys() []config.Key {
 			Name: p + "report_interval", Type: config.Duration, Default: "1m", Min: 1000, Max: 3600000,
 			Doc: "Time between two reports, from one second to one hour. While the bridge has a backlog, it reports at least every 30 seconds.",
 		},
+		{
+			Name: p + "origin", Type: config.Flag, Default: "off",
+			Doc: "Sends the origin of each outgoing message in the user property lw-from: the time of its first arrival, an ID, and its publisher's client ID and verified username (MQTT 5 only).",
+		},
+		{
+			Name: p + "trust_origin", Type: config.Flag, Default: "off",
+			Doc: "Believes the origins of incoming messages. Turn it on only if no device can send a forged origin through the remote broker (MQTT 5 only).",
+		},
 		{Name: p + "max_qos", Type: config.Integer, Default: "2", Max: 2, Doc: "Highest QoS that the remote broker accepts. An MQTT 5 broker announces this limit itself."},
 		{Name: p + "retain_available", Type: config.Flag, Default: "on", Doc: "Whether the remote broker accepts retained messages. If off, the bridge clears the retain flag on outgoing messages. An MQTT 5 broker announces this itself."},
 		{Name: p + "max_packet_size", Type: config.Bytesize, Default: "0", Doc: "Largest packet that the remote broker accepts. Larger messages become dead letters. 0 means no limit. An MQTT 5 broker announces this limit itself."},
@@ -265,6 +273,7 @@ func readSettings(cfg *config.Config, name string) *settings {
 		queueSettings: queueSettings{
 			Forwards: cfg.List(p + "forwards"), MaxLen: cfg.Int(p + "queue.max_len"), MaxBytes: outbox.MaxBytes(cfg, p+"queue"),
 			Destination: outbox.Digest(cfg.String(p+"address"), cfg.String(p+"username")),
+			Origin:      cfg.Bool(p + "origin"), TrustOrigin: cfg.Bool(p + "trust_origin"),
 		},
 		subscriptions: map[string]int{}, config: cfg, key: "bridge." + name,
 

@@ -212,7 +212,7 @@ func (p *republisher) setOptions(m, received *engine.Message, row rulesql.Row) (
 		}
 	}
 	if p.copyUser {
-		for name, value := range packet.Properties(received.Properties).User() {
+		for name, value := range engine.PublisherProperties(received).User() {
 			m.Properties = packet.Properties(m.Properties).AddUser(string(name), string(value))
 		}
 	} else if p.user != nil {

@@ -116,6 +116,9 @@ func (in *input) stored(r *rule) engine.Message {
 	if slices.Contains(r.statement.Reads, SequenceField) {
 		fields = append(fields, field(SequenceField, number(in.sequenceNumber())))
 	}
+	if in.m != nil && slices.Contains(r.statement.Reads, originField) {
+		fields = append(fields, field(originField, in.origin()))
+	}
 	m := engine.Message{Topic: inputTopic, QoS: 2, Payload: rulesql.Row{Value: object(fields...)}.AppendStored(nil)}
 	if in.m != nil {
 		m.Properties, m.Retain = in.m.Properties, in.m.Retain

@@ -343,7 +343,7 @@ func (in *input) sinkRow(r *rule, a *action, row rulesql.Row, index, rows int) s
 	}
 	if m := in.m; m != nil {
 		out.Topic, out.Input, out.Durable = m.Topic, m.Payload, in.event == rulesql.MessagePublish && m.QoS > 0
-		out.Properties = m.Properties
+		out.Properties = engine.PublisherProperties(m)
 		if in.event == rulesql.MessagePublish && !in.fromSource {
 			out.Message = m
 		}

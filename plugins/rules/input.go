@@ -14,7 +14,6 @@ import (
 	"unsafe"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 )
@@ -85,6 +84,8 @@ func (in *input) Field(name string, d rulesql.Dialect) rulesql.Value {
 		return str(in.client.ClientID)
 	case name == SequenceField && d > 3:
 		return number(in.sequenceNumber())
+	case name == originField && d > 3 && m != nil:
+		return in.origin()
 	case !slices.Contains(in.Fields(d), name):
 		return rulesql.Value{}
 	}
@@ -139,6 +140,41 @@ func (in *input) sequenceNumber() int64 {
 	return in.sequence
 }
 
+// originField is the field that says where a message was first published. "*" does not select it.
+const originField = "origin"
+
+// origin returns the origin that the message got when it arrived, or else what is known of its publisher.
+func (in *input) origin() rulesql.Value {
+	if i := slices.IndexFunc(in.extra, func(f rulesql.Member) bool { return f.Key == originField }); i >= 0 {
+		return in.extra[i].Value
+	}
+	m := in.m
+	o, isStored := engine.OriginOf(m)
+	if !isStored {
+		o = engine.Origin{Time: m.At, ClientID: m.From}
+	}
+	if !isStored && !in.recorded && in.event == rulesql.MessagePublish { // later, the ID would differ and the client may be another
+		o.ID = in.messageField("id").Str()
+		if in.e.env.Engine.HasVerifiedUsername(m) {
+			o.Username = m.Username
+		}
+	}
+	site, sites := "", make([]rulesql.Value, len(o.Sites))
+	for i, name := range o.Sites {
+		site, sites[i] = name, str(name)
+	}
+	fields := []rulesql.Member{
+		field("clientid", str(o.ClientID)), field("timestamp", number(o.Time.UnixMilli())), field("site", str(site)), field("sites", rulesql.ArrayValue(sites...)),
+	}
+	if o.ID != "" {
+		fields = append(fields, field("id", str(o.ID)))
+	}
+	if o.Username != "" {
+		fields = append(fields, field("username", str(o.Username)))
+	}
+	return object(fields...)
+}
+
 // tenant returns the name of the tenant that has caused the input, or "".
 func (in *input) tenant() string {
 	if in.m != nil {
@@ -183,7 +219,7 @@ func (in *input) messageField(name string) (v rulesql.Value) {
 }
 
 func publishProperties(m *engine.Message) rulesql.Value {
-	p := packet.Properties(m.Properties)
+	p := engine.PublisherProperties(m)
 	var user, all []rulesql.Member
 	var pairs []rulesql.Value
 	for name, value := range p.User() {

@@ -85,7 +85,8 @@ func (r *rule) listMistakes() (warnings []string) {
 		warnings = append(warnings, "the rule runs without these events, which Lacewing does not have: "+strings.Join(s.AbsentEvents, ", "))
 	}
 	for _, unknown := range s.UnknownNames {
-		isField := unknown.Name == SequenceField || len(r.sources) > 0 && slices.Contains(sourceFields, unknown.Name)
+		isField := unknown.Name == SequenceField || unknown.Name == originField && s.Dialect > 3 ||
+			len(r.sources) > 0 && slices.Contains(sourceFields, unknown.Name)
 		if !isField {
 			warnings = append(warnings, shorten(r.describeUnknown(unknown)))
 		}

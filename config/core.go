@@ -544,6 +544,8 @@ func monitorKeys() []Key {
 		k("vm_mon.process_low_watermark", Percent, "60%", "Number of connections, as a percentage of what the file descriptor limit allows, below which the alarm too_many_processes is cleared."),
 		{Name: "events.size", Type: Integer, Default: "20000", Max: 1000000, Hot: true, App: "emqx",
 			Doc: "Number of recent client events (connects, disconnects, refusals and dropped messages) that each node keeps in memory. 1,000 events take about 400 KB. 0 disables the event log."},
+		{Name: "events.slow_threshold", Type: Duration, Default: "5s", Hot: true, App: "emqx", Unlisted: true,
+			Doc: "Time from the arrival of a message to its acknowledgment at which the event log records the receiver as slow. The time that a client was offline does not count. 0 disables these events."},
 		{Name: SiteReportsKey, Type: String, Check: sitereport.CheckFilter, Hot: true, App: "emqx", Unlisted: true,
 			Doc: "Topic filter on which the reports of sites arrive, such as site/+/report. The levels that + matches name the site. If it is set, the node lists its sites and raises an alert for those that are silent or behind. Use the same value on all nodes."},
 	}

@@ -33,6 +33,7 @@ type Batch struct {
 	peerLoad    *peerLoad // of the link whose broadcasts this round delivers, or nil
 
 	counts          [NumMetrics]int64 // counted in this round
+	deliveries      deliveryTimer
 	load            batchLoad
 	swept           uint32          // value of Engine.sweeps at the last sweep
 	now             int64           // instant at which the round began; 0 between rounds
@@ -310,6 +311,8 @@ func (b *Batch) flushUrgent() {
 
 // publishCounts adds the round's counters to the engine's metrics.
 func (b *Batch) publishCounts() {
+	b.publishDeliveries()
+	b.deliveries.session = nil
 	shard := b.shard
 	for i, n := range &b.counts {
 		if n != 0 {
@@ -330,8 +333,9 @@ func (b *Batch) random() uint32 {
 type event struct {
 	kind   eventKind
 	s      *Session
-	m      *refMessage // the event holds a reference
-	reason string      // drop reason for evDropped; summary for evQueueAlarm
+	m      *refMessage   // the event holds a reference
+	reason string        // drop reason for evDropped; summary for evQueueAlarm
+	took   time.Duration // for evSlow
 	alarm  bool
 	granted
 }
@@ -344,6 +348,7 @@ const (
 	evDropped
 	evQueueAlarm
 	evBehind
+	evSlow
 )
 
 // fireHooks writes pending traces and calls the hooks for the recorded events. No lock is held.
@@ -375,6 +380,8 @@ func (b *Batch) fireHooks() {
 			}
 		case evQueueAlarm:
 			b.e.queueAlarm(ev.s, ev.alarm, ev.reason)
+		case evSlow:
+			b.reportSlow(ev)
 		case evBehind:
 			if c := ev.s.conn.Load(); c != nil {
 				c.prioritize(priorityLease)

@@ -69,6 +69,9 @@ type Settings struct {
 	// which is the default, each one is committed at once. Only the stores of package store implement it.
 	AckDelay time.Duration
 
+	// SlowDelivery is the time from which a delivery is reported to Hooks.Slow. With 0, none is.
+	SlowDelivery time.Duration
+
 	SysInterval      time.Duration // interval of the $SYS topics; 0 disables them
 	SysHeartbeat     time.Duration // interval of the $SYS uptime and datetime topics; 0 disables them
 	SysNames         SysNames      // additional names for some $SYS metrics
@@ -125,8 +128,8 @@ func (s Settings) Validate() error {
 	if err := s.AuthLimits.validate(); err != nil {
 		errs = append(errs, err)
 	}
-	if s.AckDelay < 0 {
-		bad("AckDelay", "must not be negative")
+	if s.AckDelay < 0 || s.SlowDelivery < 0 {
+		bad("AckDelay and SlowDelivery", "must not be negative")
 	}
 	if s.SysInterval < 0 || s.SysHeartbeat < 0 {
 		bad("SysInterval and SysHeartbeat", "must not be negative")

@@ -77,6 +77,8 @@ type Hooks struct {
 
 	// Happened is called for the events of a client log: connects, disconnects, rejections and ended sessions.
 	Happened func(ev ClientEvent)
+	// Slow is called for the measured deliveries that took at least Settings.SlowDelivery.
+	Slow func(d SlowDelivery)
 	// Lost is a cheaper form of DroppedFor for counting drops. Unlike all other hooks it is called with locks held, on
 	// the delivery path, so it must be fast and must not call the engine.
 	Lost func(clientID, topic, reason string)
@@ -136,6 +138,7 @@ type hookSet struct {
 	acked              []func(ClientName, *Message)
 	dropped            []func(ClientName, *Message, string)
 	happened           []func(ClientEvent)
+	slow               []func(SlowDelivery)
 	lost               []func(clientID, topic, reason string)
 	dollarOnly         bool // all of publish are DollarOnly
 	validates          bool // accepted or validator is set
@@ -221,6 +224,7 @@ func (t *hookTable) rebuild() {
 		collect(&s.acked, h.AckedBy, h.AckedBy != nil)
 		collect(&s.dropped, h.DroppedFor, h.DroppedFor != nil)
 		collect(&s.happened, h.Happened, h.Happened != nil)
+		collect(&s.slow, h.Slow, h.Slow != nil)
 		collect(&s.lost, h.Lost, h.Lost != nil)
 	}
 	s.validator, _ = t.deriver.(Validator)

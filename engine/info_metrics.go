@@ -153,8 +153,9 @@ type Metrics [NumMetrics]int64
 
 // counterShard is one copy of the counters; see Engine.makeShards.
 type counterShard struct {
-	counts [NumMetrics]atomic.Int64
-	_      cacheLinePad
+	counts     [NumMetrics]atomic.Int64
+	deliveries [NumReceivers]deliveryCounts
+	_          cacheLinePad
 }
 
 // Metrics returns a snapshot of all metrics.

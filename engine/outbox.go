@@ -34,6 +34,7 @@ type Outbox struct {
 	s        *Session
 	listener *Listener
 	control  *shareGroup // identifies the outbox on links
+	receiver Receiver    // NumReceivers if its deliveries are not timed
 	group    string      // among the holders of space
 	via      *Session    // link session of the node set by PassOn, or nil; guarded by Session.mu
 	note     string      // see SetNote; guarded by Session.mu
@@ -83,6 +84,7 @@ func (e *Engine) outbox(b *Batch, name string) *Outbox {
 func newOutbox(s *Session, zone *zoneRef, note string) *Outbox {
 	o := &Outbox{s: s, note: note, arrived: make(chan struct{}, 1)}
 	o.control = controlGroup(linkproto.ToOutbox.Name(o.Name()))
+	o.receiver = receiverOfOutbox(o.Name())
 	o.group = HolderConnector + " " + strings.TrimPrefix(o.Name(), DeadLetterPrefix)
 	o.listener = &Listener{e: s.e, outbox: o, shutdown: map[string]int64{}}
 	o.listener.opts.Store(&listenerState{ListenerOptions{Name: o.Name(), Protocol: "mqtt:outbox"}, zone})
@@ -522,7 +524,12 @@ func (o *Outbox) readCommitted(limit, maxBytes int) (entries []OutboxEntry, unco
 
 // Delete removes the entries with the given sequence numbers, which must ascend, and returns how many existed. It does
 // nothing while a consumer is connected. It does not wait for the store.
-func (o *Outbox) Delete(seqs ...uint64) (n int) {
+func (o *Outbox) Delete(seqs ...uint64) (n int) { return o.delete(seqs, false) }
+
+// Complete is Delete for entries that have been delivered, and records how long that took.
+func (o *Outbox) Complete(seqs ...uint64) (n int) { return o.delete(seqs, true) }
+
+func (o *Outbox) delete(seqs []uint64, isDelivered bool) (n int) {
 	if len(seqs) == 0 {
 		return 0
 	}
@@ -537,7 +544,9 @@ func (o *Outbox) Delete(seqs ...uint64) (n int) {
 		if len(seqs) == 0 || seqs[0] != sl.Seq {
 			return false
 		}
-		seqs, n = seqs[1:], n+1
+		if seqs, n = seqs[1:], n+1; isDelivered {
+			b.timeDelivery(s, sl)
+		}
 		return true
 	}
 	s.edit(b, func(q sessionEdit) {
@@ -545,6 +554,9 @@ func (o *Outbox) Delete(seqs ...uint64) (n int) {
 		if len(seqs) > 0 && s.conn.Load() == nil {
 			n += q.discard(func(sl *slot) bool {
 				_, found := slices.BinarySearch(seqs, sl.Seq)
+				if found && isDelivered {
+					b.timeDelivery(s, sl)
+				}
 				return found
 			})
 		}

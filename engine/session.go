@@ -434,7 +434,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 		s.unsent--
 	}
 	p.Flags |= queue.Sent | queue.Open
-	p.At = b.now
+	p.SetSent(b.now)
 	return true
 }
 

@@ -120,7 +120,9 @@ func (s *Session) acknowledge(b *Batch, state uint8, id uint16) bool {
 		s.unsent--
 	}
 	m, given := p.Msg, grantedBy(p)
-	s.timeAck(b, p.At)
+	if s.conn.Load() != nil { // otherwise it is being discarded
+		s.timeAck(b, p)
+	}
 	if s.flow != nil {
 		s.flow.NoteAck(b.now, p.At)
 	}
@@ -159,7 +161,7 @@ func (s *Session) handlePubrec(b *Batch, c *Conn, id uint16, answer packet.Reaso
 			s.unsent--
 		}
 		m, given := p.Msg, grantedBy(p)
-		s.timeAck(b, p.At)
+		s.timeAck(b, p)
 		s.window.AwaitComp(p)
 		p.Flags |= queue.Sent | queue.Open
 		p.At = b.now
@@ -240,10 +242,11 @@ func (s *Session) recordQoS2(b *Batch, c *Conn, id uint16, z *Zone) (known bool,
 // ackShift converts nanoseconds to the unit of Session.ackTime, which is about a microsecond.
 const ackShift = 10
 
-// timeAck updates the average latency with an acknowledgement of a message that was sent at the given instant. s.mu is
-// held.
-func (s *Session) timeAck(b *Batch, at int64) {
-	took := int32(min(max(b.now-at, 0)>>ackShift, math.MaxInt32)) | 1
+// timeAck records the acknowledgment of p in the histogram of deliveries, and in the session's average time from sending to
+// acknowledgment. s.mu is held.
+func (s *Session) timeAck(b *Batch, p *slot) {
+	b.timeDelivery(s, p)
+	took := int32(min(max(b.now-p.At, 0)>>ackShift, math.MaxInt32)) | 1
 	if s.ackTime == 0 {
 		s.ackTime = took
 		return

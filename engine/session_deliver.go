@@ -299,7 +299,8 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 	} else { // a delivery from 65,535 sequence numbers ago still has the identifier
 		return full
 	}
-	p.State, p.At = queue.WaitAck, b.now
+	p.State = queue.WaitAck
+	p.SetSent(b.now)
 	if sl.QoS == 2 {
 		p.State = queue.WaitRec
 	}

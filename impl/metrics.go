@@ -52,12 +52,14 @@ func (c *counts) add(a *restAPI, status int, took time.Duration) {
 	c.seconds.WithLabelValues(api).Observe(took.Seconds())
 }
 
-// Metric is one Prometheus sample, either a gauge or a counter.
+// Metric is one Prometheus sample: a gauge, a counter, or a histogram whose sum is Value.
 type Metric struct {
 	Name, Help string
 	Labels     map[string]string // nil for none
 	Counter    bool
 	Value      float64
+	Buckets    map[float64]uint64 // of a histogram: the cumulative counts by upper bound
+	Count      uint64
 }
 
 // newMetrics returns the handler of /metrics. Broker metrics use the same names as EMQ X's statsd plugin.
@@ -98,6 +100,10 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	if c.s.o.Metrics != nil {
 		for _, f := range c.s.o.Metrics() {
+			if f.Buckets != nil {
+				ch <- prometheus.MustNewConstHistogram(prometheus.NewDesc(f.Name, f.Help, nil, f.Labels), f.Count, f.Value, f.Buckets)
+				continue
+			}
 			kind := prometheus.GaugeValue
 			if f.Counter {
 				kind = prometheus.CounterValue

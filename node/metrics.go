@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl"
@@ -117,6 +118,12 @@ func (n *Node) engineMetrics() (out []impl.Metric) {
 	for _, c := range engineCounters {
 		out = append(out, impl.Metric{Name: "lacewing_" + c.name + "_total", Help: c.help, Counter: true, Value: float64(values[c.metric])})
 	}
+	for r, h := range n.engine.DeliveryTimes() {
+		out = append(out, impl.Metric{
+			Name: "lacewing_delivery_seconds", Help: "Time from the arrival of a message on this node to its acknowledgment, without the time that a client or node was offline. Sampled under load.",
+			Labels: map[string]string{"receiver": engine.Receiver(r).String()}, Value: h.Seconds, Buckets: h.Buckets, Count: h.Count,
+		})
+	}
 	backlogs := n.engine.Backlogs()
 	return append(out,
 		impl.Metric{Name: "lacewing_backlog_bytes", Help: "Input of paused clients that has been read and waits for its turn.", Value: float64(backlogs.Bytes)},
@@ -165,6 +172,11 @@ func (n *Node) connectorMetrics() (out []impl.Metric) {
 		add("running", "1 while the web hook or bridge on this node can reach the remote system, otherwise 0.", false, running)
 		add("queue", "Messages or events queued on this node.", false, int64(c.Queue))
 		add("queue_bytes", "Size of the messages or events that are queued or not yet acknowledged, in bytes.", false, c.QueueBytes)
+		var age time.Duration
+		if !c.Oldest.IsZero() {
+			age = max(n.engine.ClusterTime(time.Now()).Sub(c.Oldest), 0)
+		}
+		add("queue_age_seconds", "Age of the oldest message or event that is queued or not yet acknowledged on this node, or 0.", false, int64(age/time.Second))
 		add("sent_total", "Messages or events that the remote system has accepted.", true, c.Sent)
 		add("ignored_total", "Rows that a database has accepted without storing them, as with ON CONFLICT DO NOTHING.", true, c.Ignored)
 		add("received_total", "Messages received over a bridge.", true, c.Received)

@@ -34,6 +34,7 @@ func engineSettings(cfg *config.Config) engine.Settings {
 	}
 	s.TenantRequired = cfg.Bool("tenants.required")
 	s.AckDelay = cfg.Duration("store.ack_delay")
+	s.SlowDelivery = cfg.Duration("events.slow_threshold")
 	s.SysInterval = cfg.Duration("broker.sys_interval")
 	s.SysHeartbeat = cfg.Duration("broker.sys_heartbeat")
 	s.SysMosquitto, s.NoSysEMQ = cfg.Bool("broker.sys_mosquitto"), !cfg.Bool("broker.sys_emq")

@@ -3994,7 +3994,7 @@ components:
 
     EventKind:
       type: string
-      enum: [connected, disconnected, taken_over, kicked, refused_login, refused_publish, refused_subscribe, subscription_resumed, dropped, session_ended]
+      enum: [connected, disconnected, taken_over, kicked, refused_login, refused_publish, refused_subscribe, subscription_resumed, dropped, slow, session_ended]
 
     Event:
       type: object
@@ -4004,13 +4004,15 @@ components:
         first: {type: string, format: date-time, description: 'Time of the first occurrence, if there were several.'}
         node: {type: string}
         kind: {$ref: '#/components/schemas/EventKind'}
-        client_id: {type: string}
+        client_id: {type: string, description: Empty in the event of a connector.}
+        connector: {type: string, description: 'The slow receiver, if it is no client: `bridge/NAME`, `sink/NAME`, `web_hook` or `node/NAME`.'}
         username: {type: string}
         address: {type: string}
         by: {type: string, enum: [client, broker, network, operator], description: Who ended the connection.}
         reason: {type: string, description: A description of the reason., example: keep-alive time is over}
         reason_code: {type: integer, description: The MQTT 5 reason code.}
-        topic: {type: string, description: The topic or filter that was rejected or dropped.}
+        topic: {type: string, description: 'The topic or filter that was rejected, dropped or delivered slowly.'}
+        duration: {type: number, format: double, description: 'For `slow`: the longest time from the arrival of a message to its acknowledgment, in milliseconds.'}
         count: {type: integer, minimum: 1}
 
     Events:

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -273,7 +274,7 @@ func (s *session) subscriptionsSearch() *cobra.Command {
 }
 
 func (s *session) eventsCommand() *cobra.Command {
-	const kinds = "connected, disconnected, taken_over, kicked, refused_login, refused_publish, refused_subscribe, subscription_resumed, dropped or session_ended"
+	const kinds = "connected, disconnected, taken_over, kicked, refused_login, refused_publish, refused_subscribe, subscription_resumed, dropped, slow or session_ended"
 	var user, kind string
 	limit := 50
 	c := leaf("events [clientid]", "List recent client events, newest first", func(cmd *cobra.Command, args []string) error {
@@ -291,7 +292,7 @@ func (s *session) eventsCommand() *cobra.Command {
 		}
 		p := s.table(cmd, "no events", "TIME", "CLIENT", "USER", "EVENT", "COUNT", "BY", "REASON", "TOPIC", "ADDRESS", "NODE")
 		for _, e := range a.Value.Items {
-			if err := p.row(e, e.At.Local().Format(time.DateTime), e.ClientId, orDash(e.Username), e.Kind, e.Count, orDash(e.By), orDash(e.Reason), orDash(e.Topic), orDash(e.Address), e.Node); err != nil {
+			if err := p.row(e, e.At.Local().Format(time.DateTime), *cmp.Or(e.Connector, &e.ClientId), orDash(e.Username), e.Kind, e.Count, orDash(e.By), orDash(e.Reason), orDash(e.Topic), orDash(e.Address), e.Node); err != nil {
 				return err
 			}
 		}

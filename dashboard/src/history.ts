@@ -16,7 +16,7 @@ export const timesOf = ({ from, step, series }: History) => Array.from({ length:
 export const marksOf = ({ marks }: History): Mark[] => marks.map(({ at, node, text }) => ({ at: Date.parse(at) / 1000, text: [node, text].filter(Boolean).join(': ') }))
 
 /** Metrics that must not be added up. Every node has the same retained messages. */
-export const highest = ['retained', 'processor', 'sync_time']
+export const highest = ['retained', 'processor', 'sync_time', 'delivery_time', 'connector_time']
 
 /** Returns a metric for the whole cluster. */
 export function total({ series }: History, figure: string): (number | null)[] {

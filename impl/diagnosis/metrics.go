@@ -20,6 +20,7 @@ type reading struct {
 	at      time.Time
 	counts  engine.Metrics
 	gauges  engine.Stats
+	times   [engine.NumReceivers]engine.DeliveryTimes
 	store   engine.StoreStats
 	links   []engine.LinkInfo
 	machine Machine
@@ -29,7 +30,7 @@ type reading struct {
 func (m *Monitor) read() *reading {
 	r := &reading{
 		at: m.o.Now(), counts: m.o.Engine.Metrics(), gauges: m.o.Engine.Stats(), links: m.o.Engine.Links(),
-		machine: Machine{Processor: math.NaN()}, waiting: m.waiting(),
+		machine: Machine{Processor: math.NaN()}, waiting: m.waiting(), times: m.o.Engine.DeliveryTimes(),
 	}
 	r.store, _ = m.o.Engine.StoreStats() // a store error is reported as an alert, not as a metric
 	if m.o.Machine != nil {
@@ -70,6 +71,9 @@ var metrics = []metric{
 	{"links_queue", api.FigureUnitCount, true, "Messages queued for other nodes.", linksQueue},
 	{"forwarded", api.FigureUnitPerSecond, false, "Messages forwarded to other nodes.", rate(engine.MessagesForward)},
 	{"held", api.FigureUnitPerSecond, false, "Times that reading from a client was paused by a rate limit or because the client was not reading.", rate(engine.RateHolds, engine.OutputHolds)},
+	{"delivery_time", api.FigureUnitMilliseconds, true, "Average time from the arrival of a message to its acknowledgment by a client, without the time that the client was offline.", deliveryTime(engine.ReceiverClient)},
+	{"connector_time", api.FigureUnitMilliseconds, true, "Average time from the arrival of a message to its acknowledgment, for the slowest kind of connector: bridges, sinks or web hooks.",
+		deliveryTime(engine.ReceiverBridge, engine.ReceiverSink, engine.ReceiverWebHook)},
 }
 
 // waiting returns the number of queued messages in the last sampling round, or NaN before the first one.
@@ -108,6 +112,19 @@ func syncTime(now, before *reading) float64 {
 		return math.NaN()
 	}
 	return (now.store.SyncTime - before.store.SyncTime).Seconds() * 1000 / float64(now.store.Syncs-before.store.Syncs)
+}
+
+// deliveryTime returns a function that computes the highest of the average delivery times of the receivers.
+func deliveryTime(receivers ...engine.Receiver) func(now, before *reading) float64 {
+	return func(now, before *reading) float64 {
+		highest := -1.0
+		for _, r := range receivers {
+			if before != nil && now.times[r].Count > before.times[r].Count {
+				highest = max(highest, (now.times[r].Seconds-before.times[r].Seconds)*1000/float64(now.times[r].Count-before.times[r].Count))
+			}
+		}
+		return known(highest, highest >= 0)
+	}
 }
 
 func linksQueue(r, _ *reading) float64 {

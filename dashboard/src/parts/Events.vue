@@ -25,16 +25,17 @@ const frozen = shallowRef<Event[]>()
 const exhausted = ref(false)
 const events = computed(() => frozen.value ?? data.value?.items)
 
-const tones: Record<Event['kind'], Tone> = { connected: 'good', disconnected: 'off', session_ended: 'off', taken_over: 'warning', kicked: 'info', refused_login: 'warning', refused_publish: 'warning', refused_subscribe: 'warning', subscription_resumed: 'good', dropped: 'critical' }
+const tones: Record<Event['kind'], Tone> = { connected: 'good', disconnected: 'off', session_ended: 'off', taken_over: 'warning', kicked: 'info', refused_login: 'warning', refused_publish: 'warning', refused_subscribe: 'warning', subscription_resumed: 'good', dropped: 'critical', slow: 'warning' }
 const rows = computed(() => {
 	if (!events.value) return undefined
 	const merged = new Map<string, Row>()
 	for (const e of events.value) {
-		const repeats = e.kind === 'dropped' || e.kind === 'subscription_resumed' || e.kind.startsWith('refused')
-		const key = [e.kind, (e.kind === 'refused_login' && e.username) || e.client_id, e.reason, repeats || e.at + e.node].join('\n')
+		const repeats = e.kind === 'dropped' || e.kind === 'slow' || e.kind === 'subscription_resumed' || e.kind.startsWith('refused')
+		const key = [e.kind, (e.kind === 'refused_login' && e.username) || e.client_id, e.connector, e.kind === 'slow' || e.reason, repeats || e.at + e.node].join('\n')
 		const row = merged.get(key) ?? { ...e, key, count: 0, topics: new Set(), clients: new Set() }
 		merged.set(key, row)
 		row.count += e.count
+		if ((e.duration ?? 0) > (row.duration ?? 0)) Object.assign(row, { duration: e.duration, reason: e.reason, topic: e.topic })
 		row.first = e.first ?? e.at
 		row.clients.add(e.client_id)
 		if (e.topic) row.topics.add(e.topic)
@@ -73,7 +74,8 @@ const columns = all.filter(({ id }) => props.client === undefined || (id !== 'cl
 			<time class="on-phone quiet small" :datetime="row.at">{{ moment(row.at) }}</time>
 		</template>
 		<template #client_id="{ row }">
-			<a :href="to('client', row.client_id)"><Name :text="row.client_id" /></a>
+			<Name v-if="row.connector" :text="row.connector" />
+			<a v-else :href="to('client', row.client_id)"><Name :text="row.client_id" /></a>
 			<span v-if="row.clients.size > 1" class="quiet spaced">{{ t.events.others(count(row.clients.size - 1)) }}</span>
 			<span class="on-phone quiet small"><Name v-if="row.topic" :text="row.topic" /> {{ reasonOf(row) }}</span>
 		</template>

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"math/bits"
 	"sort"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/message"
@@ -29,6 +30,25 @@ type Slot struct {
 	Flags uint8
 	// OwesRelease marks a QoS 1 delivery in the window that has the identifier of a dropped QoS 2 delivery; see Window.TurnIntoRelease.
 	OwesRelease bool
+	// waited is the time from its queueing until At, as a floating-point number that fits into the padding.
+	waited uint16
+}
+
+// Slot.waited counts units of about 66 microseconds, and has an exponent of five bits before its mantissa.
+const unitBits, mantissaBits = 16, 11
+
+// Elapsed returns the time since p was queued, in nanoseconds. It may be too low by a thousandth, and by a unit for each transmission.
+func (p *Slot) Elapsed(now int64) int64 {
+	return now - p.At + int64(p.waited&(1<<mantissaBits-1))<<(p.waited>>mantissaBits+unitBits)
+}
+
+// SetSent sets At to the instant of a transmission, without changing Elapsed.
+func (p *Slot) SetSent(now int64) {
+	if p.At != now {
+		units := min(uint64(max(p.Elapsed(now), 0))>>unitBits, 1<<(mantissaBits+31)-1)
+		exponent := max(bits.Len64(units)-mantissaBits, 0)
+		p.At, p.waited = now, uint16(exponent<<mantissaBits)|uint16(units>>exponent)
+	}
 }
 
 // ForgetSeq is for a delivery that is no longer persisted. If it is queued, and the client may have received it with QoS 2, it keeps its

@@ -75,7 +75,7 @@ func (l *Log) Configure() {
 		l.remove()
 		l.remove = nil
 	} else if l.remove == nil {
-		l.remove = l.o.Engine.AddHooks("events", engine.Hooks{Happened: l.happened, Lost: l.lost})
+		l.remove = l.o.Engine.AddHooks("events", engine.Hooks{Happened: l.happened, Lost: l.lost, Slow: l.slow})
 	}
 }
 
@@ -258,6 +258,10 @@ func (e *event) show(node string, offset int64) api.Event {
 	}
 	out := api.Event{At: time.Unix(0, e.at+offset).UTC(), Node: node, Kind: e.kind, ClientId: e.id, Count: int(e.count),
 		Username: conv.NonZero(e.user), Reason: conv.NonZero(reason), Topic: conv.NonZero(e.topic), By: conv.NonZero(e.by)}
+	out.Connector = conv.NonZero(e.connector)
+	if e.kind == api.EventKindSlow {
+		out.Duration, out.Reason = new(float64(e.took.Milliseconds())), new("the slowest delivery took "+e.took.Round(time.Millisecond).String())
+	}
 	if e.count > 1 {
 		first := time.Unix(0, e.first+offset).UTC()
 		out.First = &first

@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"net/netip"
 	"sync"
+	"time"
 	"unique"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -22,6 +23,8 @@ type event struct {
 	id, user  string // user is "" for a client without a username
 	reason    string
 	topic     string
+	connector string                           // in place of id
+	took      time.Duration                    // the longest of the slow deliveries
 	login     unique.Handle[engine.LoginFacts] // of the latest occurrence of a login; zero if it is not known
 }
 
@@ -93,14 +96,14 @@ func (e *event) size() int64 { return int64(len(e.id) + len(e.user) + len(e.reas
 // alike reports whether two events can be merged.
 func (e *event) alike(o *event) bool {
 	return e.kind == o.kind && e.code == o.code && e.by == o.by && e.id == o.id && e.topic == o.topic && e.reason == o.reason &&
-		e.user == o.user && e.peer.Addr() == o.peer.Addr()
+		e.connector == o.connector && e.user == o.user && e.peer.Addr() == o.peer.Addr()
 }
 
 // keys returns the event's keys in r.same and r.owners. They are 64-bit hashes, so collisions are negligible.
 func (r *ring) keys(e *event) (same, owner uint64) {
 	var h maphash.Hash
 	h.SetSeed(r.seed)
-	for _, s := range []string{string(e.kind), e.id, e.topic, e.reason} {
+	for _, s := range []string{string(e.kind), e.id, e.connector, e.topic, e.reason} {
 		var n [4]byte
 		binary.LittleEndian.PutUint32(n[:], uint32(len(s)))
 		_, _ = h.Write(n[:]) // maphash writes never fail
@@ -108,7 +111,7 @@ func (r *ring) keys(e *event) (same, owner uint64) {
 	}
 	same = h.Sum64()
 	if !e.peer.IsValid() {
-		return same, maphash.String(r.seed, e.id)
+		return same, maphash.String(r.seed, e.id+e.connector)
 	}
 	a := e.peer.Addr().As16()
 	return same, maphash.Bytes(r.seed, a[:])
@@ -125,6 +128,7 @@ func (r *ring) add(e event) {
 	if i := r.same[key]; i != 0 {
 		if p := r.at(i); p.alike(&e) && e.first-p.at <= repeatWithin {
 			e.at, e.first, e.count = max(e.at, p.at), p.first, e.count+p.count
+			e.took = max(e.took, p.took)
 			e.id, e.user, e.reason, e.topic = p.id, p.user, p.reason, p.topic // reuse the old strings, so that the new ones can be collected
 			r.unlink(i)
 			p.event = e

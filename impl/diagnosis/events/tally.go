@@ -1,8 +1,10 @@
 package events
 
 import (
+	"cmp"
 	"hash/maphash"
 	"sync/atomic"
+	"time"
 )
 
 // tallies counts high-frequency events, such as messages dropped for a slow client. Counting takes no lock, and
@@ -25,9 +27,10 @@ type tally struct {
 	event
 	reported bool // already added to the ring once; only used by flush
 	n        atomic.Int64
+	longest  atomic.Int64 // the highest event.took since the last flush
 }
 
-// count counts an event of which only kind, code, id, topic and reason are set. On the first occurrence, fill sets the
+// count counts an event of which only kind, code, id, connector, topic, reason and took are set. On the first occurrence, fill sets the
 // other fields.
 func (t *tallies) count(e event, fill func(*event)) {
 	h := maphash.String(t.seed, e.id) + maphash.String(t.seed, e.topic) + uint64(e.code)
@@ -38,15 +41,23 @@ func (t *tallies) count(e event, fill func(*event)) {
 			fresh := &tally{event: e}
 			fill(&fresh.event)
 			fresh.n.Store(1)
+			fresh.longest.Store(int64(e.took))
 			if at.CompareAndSwap(nil, fresh) {
 				return
 			}
 			old = at.Load()
 		}
-		if old != nil && old.id == e.id && old.topic == e.topic && old.kind == e.kind && old.code == e.code && old.reason == e.reason {
+		if old != nil && old.id == e.id && old.topic == e.topic && old.kind == e.kind && old.code == e.code && old.reason == e.reason && old.connector == e.connector {
+			old.noteTime(e.took)
 			old.n.Add(1)
 			return
 		}
+	}
+}
+
+func (c *tally) noteTime(took time.Duration) {
+	for old := c.longest.Load(); int64(took) > old && !c.longest.CompareAndSwap(old, int64(took)); {
+		old = c.longest.Load()
 	}
 }
 
@@ -67,6 +78,7 @@ func (t *tallies) flush(now int64, emit func(event)) {
 		}
 		e := c.event
 		e.count = n
+		e.took = cmp.Or(time.Duration(c.longest.Swap(0)), e.took)
 		if c.reported {
 			e.first, e.at = now, now
 		}

@@ -354,7 +354,7 @@ func (b *batcher) remove(entries []engine.OutboxEntry) {
 		delete(b.written, seqs[i])
 	}
 	b.sink.queue.Sent.Add(int64(len(seqs)) - b.sink.ignored.take(len(seqs)))
-	b.sink.queue.Delete(seqs...)
+	b.sink.queue.Complete(seqs...)
 	b.progressed()
 }
 

@@ -348,6 +348,8 @@ func (in *input) sinkRow(r *rule, a *action, row rulesql.Row, index, rows int) s
 			out.Message = m
 		}
 	}
-	out.IsOnly = rows == 1 && !a.sharesSink
+	if out.IsOnly = rows == 1 && !a.sharesSink; out.IsOnly && out.Message != nil && r.readsOrigin {
+		out.Origin = in.origin()
+	}
 	return out
 }

@@ -105,13 +105,18 @@ func TestRepair(t *testing.T) {
 		"two actions":              {firstActions: []Action{toWeb, toWeb}, sql: `SELECT 1 AS t` + from, reason: "several rows"},
 		"an event":                 {first: `SELECT 'bad' AS t FROM "$events/message_dropped" WHERE topic = 'in/1'`, sql: `SELECT 1 AS t` + from, reason: "an event"},
 		"a field that it lacks":    {sql: `SELECT peerhost AS peerhost` + from, reason: "does not have: peerhost"},
-		"a function's field":       {sql: `SELECT msgid() AS t` + from, reason: "does not have: id"},
-		"an unknown field":         {sql: `SELECT 1 AS t` + from + ` WHERE is_null(future.name)`, reason: "does not have: future"},
-		"all fields":               {sql: `SELECT *` + from, reason: "pub_props"},
-		"a failing rule":           {payload: "text", sql: `SELECT payload.t AS t` + from, reason: "the rule fails"},
-		"no row":                   {sql: `SELECT 1 AS t` + from + ` WHERE payload.t > 30`, reason: "selects nothing"},
-		"another topic":            {sql: `SELECT 1 AS t FROM "elsewhere"`, reason: "no longer matches"},
-		"the same rule":            {sql: wrong, reason: "the same row"},
+		"an origin that was read": {
+			first: `SELECT 'bad' AS t, origin.clientid AS c` + from, sql: `SELECT origin.clientid AS c, origin.timestamp = timestamp AS s, strlen(origin.id) AS n` + from,
+			want: []string{`{"c":"pub","s":true,"n":32}`},
+		},
+		"an origin that was not read": {sql: `SELECT origin.clientid AS origin` + from, reason: "does not have: origin"},
+		"a function's field":          {sql: `SELECT msgid() AS t` + from, reason: "does not have: id"},
+		"an unknown field":            {sql: `SELECT 1 AS t` + from + ` WHERE is_null(future.name)`, reason: "does not have: future"},
+		"all fields":                  {sql: `SELECT *` + from, reason: "pub_props"},
+		"a failing rule":              {payload: "text", sql: `SELECT payload.t AS t` + from, reason: "the rule fails"},
+		"no row":                      {sql: `SELECT 1 AS t` + from + ` WHERE payload.t > 30`, reason: "selects nothing"},
+		"another topic":               {sql: `SELECT 1 AS t FROM "elsewhere"`, reason: "no longer matches"},
+		"the same rule":               {sql: wrong, reason: "the same row"},
 	} {
 		t.Log(name)
 		if c.firstActions == nil {

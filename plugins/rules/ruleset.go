@@ -30,6 +30,7 @@ type rule struct {
 	queue       *outbox.Queue // nil unless the rule stores dead letters, uses jq or has sources
 	sources     []string      // each once, as TYPE:NAME
 	republishes bool
+	readsOrigin bool
 }
 
 func compile(def Rule) (*rule, error) {
@@ -40,7 +41,7 @@ func compile(def Rule) (*rule, error) {
 	if len(def.Actions) > maxActions {
 		return nil, fmt.Errorf("a rule may have at most %d actions", maxActions)
 	}
-	r := &rule{Rule: def, statement: statement, stats: new(stats)}
+	r := &rule{Rule: def, statement: statement, stats: new(stats), readsOrigin: slices.Contains(statement.Reads, originField)}
 	for _, filter := range statement.Filters {
 		if id, ok := SourceOf(filter); ok && !slices.Contains(r.sources, id) {
 			r.sources = append(r.sources, id)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
@@ -31,6 +32,9 @@ const (
 
 	factObstacles = factSeveralRows | factNoMessage | factLongPayload | factLongTopic
 )
+
+// maxOrigin is the size of the longest origin that is stored, in bytes.
+const maxOrigin = 1 << 10
 
 func flagIf(condition bool, flag uint64) uint64 {
 	if condition {
@@ -55,6 +59,11 @@ func (r *Row) appendFacts(p packet.Properties, nanoseconds int64) packet.Propert
 	if m.HasUsername {
 		p = p.AddUser(userProperty, username)
 	}
+	if r.Origin.Kind() == rulesql.Object {
+		if text := string(rulesql.Row{Value: r.Origin}.AppendJSON(nil)); len(text) <= maxOrigin && packet.ValidText(text) {
+			p = p.AddUser(originProperty, text)
+		}
+	}
 	flags = r.cutNames | flagIf(label(r.ClientID) != r.ClientID, factLongClientID) | flagIf(username != m.Username, factLongUsername) |
 		flagIf(m.Retain, factRetain) | flagIf(m.Dup, factDup) | uint64(m.QoS)*factQoS
 	text := strconv.AppendInt(append(strconv.AppendUint(scratch[:0], flags, 36), ','), nanoseconds-r.Time.UnixNano(), 36)
@@ -65,6 +74,7 @@ func (r *Row) appendFacts(p packet.Properties, nanoseconds int64) packet.Propert
 type Letter struct {
 	Rule    string
 	Message engine.Message // without properties
+	Origin  rulesql.Value  // undefined unless it was stored
 	// The names that were too long to be stored. Message has only their beginning.
 	LacksClientID, LacksUsername bool
 
@@ -85,6 +95,8 @@ func ReadLetter(stored *engine.Message) (*Letter, error) {
 			l.Message.Topic = string(value)
 		case userProperty:
 			l.Message.Username, l.Message.HasUsername = string(value), true
+		case originProperty:
+			l.Origin, _ = rulesql.ParseJSON(string(value)) // undefined after an error
 		case inputProperty:
 			facts = string(value)
 		}

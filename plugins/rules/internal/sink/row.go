@@ -31,6 +31,8 @@ type Row struct {
 	// Message is the input if that is a published message. IsOnly says that the rule gives the sink no other row for it.
 	Message *engine.Message
 	IsOnly  bool
+	// Origin is the message's field "origin" if the rule reads it. It is stored for a repair.
+	Origin rulesql.Value
 	// Properties are those of the input, if it is a message.
 	Properties packet.Properties
 	// JSON is the result of [JSONColumns]. If it is empty, every string that is valid JSON counts as JSON.
@@ -59,9 +61,10 @@ const (
 	jsonProperty = "json"
 	viaProperty  = "via"
 	bodyProperty = "body"
-	// The rows of release 0.13.0 and earlier ones lack the next three.
+	// The rows of release 0.13.0 and earlier ones lack the next four.
 	inputProperty    = "in"       // see appendFacts
 	userProperty     = "user"     // the username of the message, if it has one
+	originProperty   = "origin"   // Row.Origin as JSON
 	inventedProperty = "invented" // see rulesql.Row.Marks
 
 	maxLabel = 256     // bytes of the client ID, rule name and topic that are stored with a row

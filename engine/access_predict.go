@@ -82,6 +82,14 @@ func (e *Engine) PredictLogin(ctx context.Context, c ClientInfo, loginRules Auth
 // Client returns what is known about the client, and the facts that are missing.
 func (p *Predictor) Client() (ClientInfo, Facts) { return p.x.info, p.missing }
 
+// RecentTopics returns some of the topics to which the client was recently allowed to publish, sorted.
+func (p *Predictor) RecentTopics() (names []string) {
+	for _, r := range p.x.listRecentTopics() {
+		names = append(names, r.Name)
+	}
+	return slices.Compact(names)
+}
+
 func (p *Predictor) answers() permission.Answers {
 	if p.direct != nil {
 		return p.direct

@@ -114,6 +114,7 @@ type Engine struct {
 	tenants                          tenantTable
 	shares                           shares
 	hooks                            hookTable
+	connectorLosses                  connectorLosses
 	authenticators                   chain[authEntry]
 	authorizers                      chain[permission.Entry]
 	willsInProgress                  willsInProgress

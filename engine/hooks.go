@@ -11,8 +11,8 @@ import (
 
 // Hooks is a set of callbacks for [Engine.AddHooks]. Any of them may be nil.
 //
-// Hooks run in registration order, on the goroutine that caused the event, and must not block. Except for Lost, they
-// are called with no lock held and may call the engine. A hook that returns a reason code can veto the operation: a
+// Hooks run in registration order, on the goroutine that caused the event, and must not block. Except for Lost and
+// ConnectorLost, they are called with no lock held and may call the engine. A hook that returns a reason code can veto the operation: a
 // code of 0x80 or higher rejects it with that code, and a lower code continues with the next hook.
 type Hooks struct {
 	// ClientConnected is called just before a successful CONNACK is sent.
@@ -79,9 +79,11 @@ type Hooks struct {
 	Happened func(ev ClientEvent)
 	// Slow is called for the measured deliveries that took at least Settings.SlowDelivery.
 	Slow func(d SlowDelivery)
-	// Lost is a cheaper form of DroppedFor for counting drops. Unlike all other hooks it is called with locks held, on
+	// Lost is a cheaper form of DroppedFor for counting drops. Unlike the hooks above it is called with locks held, on
 	// the delivery path, so it must be fast and must not call the engine.
 	Lost func(clientID, topic, reason string)
+	// ConnectorLost is Lost for n messages of the named outbox or stream. topic is empty if it is unknown, and reason may be a sentence.
+	ConnectorLost func(name, topic, reason string, n int)
 }
 
 // ClientName identifies a connected or offline client.
@@ -140,6 +142,7 @@ type hookSet struct {
 	happened           []func(ClientEvent)
 	slow               []func(SlowDelivery)
 	lost               []func(clientID, topic, reason string)
+	connectorLost      []func(name, topic, reason string, n int)
 	dollarOnly         bool // all of publish are DollarOnly
 	validates          bool // accepted or validator is set
 	validator          Validator
@@ -226,6 +229,7 @@ func (t *hookTable) rebuild() {
 		collect(&s.happened, h.Happened, h.Happened != nil)
 		collect(&s.slow, h.Slow, h.Slow != nil)
 		collect(&s.lost, h.Lost, h.Lost != nil)
+		collect(&s.connectorLost, h.ConnectorLost, h.ConnectorLost != nil)
 	}
 	s.validator, _ = t.deriver.(Validator)
 	s.early, _ = t.deriver.(EarlyValidator)

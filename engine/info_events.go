@@ -26,9 +26,12 @@ type ClientEvent struct {
 	IsGranted bool
 }
 
-// LoginFacts is what access decisions need to know about a login, besides the client's names and address.
+// LoginFacts is what predictions need to know about a login, besides the client's names and address.
 type LoginFacts struct {
 	Zone, Mountpoint           string
+	Protocol, Listener         string // see ClientInfo
+	Anonymous                  bool   // no authenticator has recognized the client
+	HasAccount                 bool   // see Decision.Account
 	Superuser                  bool
 	UnverifiedUsername         bool // see ClientInfo
 	FalseLoopback              bool // see ClientInfo
@@ -43,6 +46,7 @@ func (c *Conn) loginFacts() LoginFacts {
 	return LoginFacts{
 		Zone: c.zone.Load().name, Mountpoint: c.mountpoint, Superuser: l.superuser, UnverifiedUsername: l.hasUnverifiedUsername(c.l.e),
 		FalseLoopback: l.falseLoopback, FoldUsername: l.foldUsername, FoldClientID: l.foldClientID,
+		Protocol: c.l.options().Protocol, Listener: c.l.name(), Anonymous: l.anonymous, HasAccount: l.account != NoAccount,
 		IsPartial: l.rules != nil || l.attributes != nil || l.cert != nil,
 	}
 }

@@ -231,6 +231,9 @@ func (l *Listener) refusalCode() packet.ReasonCode {
 	return l.e.refusalCode()
 }
 
+// RefusesLogins reports whether the listener refuses all clients at present, as on a node that is drained.
+func (l *Listener) RefusesLogins() bool { return l.refusalCode() != packet.Success }
+
 // Info returns the listener's options and counters.
 func (l *Listener) Info() ListenerInfo {
 	l.mu.Lock()

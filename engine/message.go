@@ -165,6 +165,7 @@ func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 		b.e.streams.addUnsent(unsentKey{stream: s.streamName()})
 	}
 	if !to.kind.has(isClient) {
+		s.noteConnectorLoss(&m.Message, reason, 1)
 		return
 	}
 	s.countUnfit(1, reason)
@@ -186,6 +187,7 @@ func (b *Batch) droppedUnread(s *Session, n int, reason string) {
 	} else {
 		b.countDrops(reason, n)
 	}
+	s.noteConnectorLoss(nil, reason, n)
 	if to.kind.has(isClient) && to.clientID != "" {
 		s.countUnfit(n, reason)
 		b.e.tenants.countDropped(to.clientID, n)

@@ -47,6 +47,8 @@ type Outbox struct {
 	declines atomic.Pointer[OutboxFilter] // see Decline
 	stays    atomic.Bool                  // PassOn has been told that the consumer is on this node
 	keepsAll atomic.Bool                  // see KeepAll
+
+	findTopic atomic.Pointer[func(*Message) string] // see NameTopics
 }
 
 // OutboxInfo describes an outbox.
@@ -55,6 +57,8 @@ type OutboxInfo struct {
 	Bytes   int64     // size of the queued messages
 	Oldest  time.Time // when the oldest message was published; zero if there is none
 	Dropped int64     // messages dropped at the limits since the engine was created
+	// Discarded is the number of messages that have expired, or were dropped for another reason than a limit of the queue.
+	Discarded int64
 	// Releases is the number of the consumer's QoS 2 messages that await PUBREL.
 	Releases int
 	// Open is the number of deliveries to the consumer whose handshake is not complete.
@@ -175,6 +179,12 @@ func (o *Outbox) signal() {
 	}
 }
 
+// HasRoomFor is [Outbox.HasRoom] for a message with the given topic and payload size.
+func (o *Outbox) HasRoomFor(name string, size int) (yes bool) {
+	o.s.view(func(v sessionView) { yes = v.hasRoomFor(message.Size(&Message{Topic: name}) + size) })
+	return yes
+}
+
 // HasRoom reports whether m can be added without dropping a message.
 func (o *Outbox) HasRoom(m *Message) (yes bool) {
 	o.s.view(func(v sessionView) { yes = v.hasRoomFor(message.Size(m)) })
@@ -291,13 +301,23 @@ func (o *Outbox) Collect(filters []string, retained bool) error {
 // An OutboxFilter selects messages. It must be quick, and must not call the engine.
 type OutboxFilter func(topic string, qos packet.QoS) bool
 
-// Decline makes the outbox drop the messages that f selects, when they are published or arrive from another node. f has to count
-// them. With nil, the outbox takes all messages again.
+// Decline makes the outbox drop the messages that f selects, when they are published or arrive from another node. They are counted, with
+// [LossByOutage]. With nil, the outbox takes all messages again.
 func (o *Outbox) Decline(f OutboxFilter) { o.declines.Store(&f) }
 
-func (o *Outbox) isDeclined(name string, qos packet.QoS) bool {
+// Declines reports whether the filter of [Outbox.Decline] selects a message.
+func (o *Outbox) Declines(name string, qos packet.QoS) bool {
 	f := o.declines.Load()
 	return f != nil && *f != nil && (*f)(name, qos)
+}
+
+// dropIfDeclined is Declines for a real message, which it counts.
+func (o *Outbox) dropIfDeclined(name string, qos packet.QoS) bool {
+	declines := o.Declines(name, qos)
+	if declines {
+		o.CountDiscarded(name, LossByOutage, 1)
+	}
+	return declines
 }
 
 // Discard drops the queued messages in memory that f selects, and returns their number.
@@ -322,6 +342,7 @@ func (o *Outbox) Info() (i OutboxInfo) {
 			i.Oldest = e.timeline.Time(v.oldest())
 		}
 	})
+	i.Discarded = e.hostEngine().connectorLosses.of(o.Name()).Load()
 	return i
 }
 

@@ -118,7 +118,7 @@ func (c *Conn) handleOutbox(b *Batch, p *packet.Publish, m *Message, name string
 	k := &b.fanout
 	k.begin(b, m, false)
 	k.open, k.crossed = true, true
-	if !o.isDeclined(m.Topic, p.QoS) {
+	if !o.dropIfDeclined(m.Topic, p.QoS) {
 		o.s.collect(b, k, p.QoS)
 	}
 	c.qos2Packet(p).closePublication(b, k)

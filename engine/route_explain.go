@@ -44,9 +44,15 @@ type Reach struct {
 	// NotRetained names the limit that keeps it from being retained, or is empty. With QoS 1 or 2 it is then rejected.
 	NotRetained string
 
-	Clients int // clients that would receive it, counting one per share group
-	Nodes   []NodeReach
-	Groups  []GroupReach // the matching share groups that include the client in question
+	// Refused means that it is rejected, because the queue of a subscriber is full; see FateRefused.
+	Refused bool
+	// MemoryShort means that the node is near its memory limit, where it rejects and drops messages in ways that are not predicted.
+	MemoryShort bool
+
+	Clients  int      // clients that would receive it, counting one per share group
+	Outboxes []string // the names of the outboxes that collect its topic
+	Nodes    []NodeReach
+	Groups   []GroupReach // the matching share groups that include the client in question
 
 	Fate    Fate // the outcome for the client in question through its unshared subscriptions
 	QoS     packet.QoS
@@ -83,6 +89,7 @@ func (e *Engine) Foresee(m *Message, size int, crossed bool, to, peer string) (r
 		en = b.lookupCrossed(b.name)
 	}
 	r.StoreFault, r.LinkFull = b.cannotPersist(m, en, qos2Packet{}), b.refusalOfLinks(m, en)
+	r.MemoryShort = e.memoryPressure() != MemoryNormal
 	r.Held = m.QoS > 0 && e.IsHolding() && b.mustPersist(m, en, qos2Packet{})
 	if r.Retained = m.Retain && e.retainer.options.Load() != nil; r.Retained {
 		r.NotRetained = string(e.retainer.foresee(m, size))
@@ -93,10 +100,15 @@ func (e *Engine) Foresee(m *Message, size int, crossed bool, to, peer string) (r
 	defer k.end()
 	for i := range en.deliveries {
 		d := en.deliveries[i].forPublisher(m.From)
+		if d.s.outbox != nil {
+			r.Outboxes = append(r.Outboxes, d.s.outbox.Name())
+			continue
+		}
 		fate, qos, waiting := d.s.foresee(b, k, d, m.From, size)
-		if fate.Gets() {
+		if fate.Gets() && d.s.kind.has(isClient) {
 			r.Clients++
 		}
+		r.Refused = r.Refused || fate == FateRefused
 		if d.s.clientID == to {
 			r.Fate, r.QoS, r.Waiting = fate, qos, waiting
 		}
@@ -293,6 +305,9 @@ func (z *Zone) ForeseePublish(name string, qos packet.QoS, retain bool, size int
 	p := packet.Publish{Topic: []byte(name), QoS: qos, Retain: retain}
 	if z.MaxPacketSize > 0 && packet.PublishSize(p.AppendHead(nil, packet.V311), size) > z.MaxPacketSize {
 		return packet.PacketTooLarge
+	}
+	if z.MaxPayloadSize > 0 && size > z.MaxPayloadSize {
+		return packet.ImplementationSpecificError
 	}
 	return packet.Success
 }

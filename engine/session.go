@@ -209,7 +209,7 @@ func (s *Session) dropExpired(b *Batch) {
 		if !p.Msg.IsExpired(b.now) || mayAwaitRelease(p) {
 			return false
 		}
-		b.dropped(s, p.Msg, DropExpired)
+		b.dropExpiredSlot(s, p)
 		return true
 	})
 	b.droppedUnread(s, s.discardPages(b, func(p *page) bool { return p.Expires != 0 && p.Expires <= b.now }), DropExpired)
@@ -270,7 +270,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 			break
 		}
 		if f.Msg.IsExpired(b.now) && !mayAwaitRelease(f) { // [MQTT-3.3.2-5]
-			b.dropped(s, f.Msg, DropExpired)
+			b.dropExpiredSlot(s, f)
 			s.dropFront(b)
 			continue
 		}

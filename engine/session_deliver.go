@@ -46,7 +46,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	}
 	qos := d.effectiveQoS(z, m)
 	if s.outbox != nil {
-		return s.outbox.isDeclined(m.Topic, qos) || s.collect(b, k, qos)
+		return s.outbox.dropIfDeclined(m.Topic, qos) || s.collect(b, k, qos)
 	}
 	if qos == 0 && s.stream != nil {
 		if !s.recordsQoS0(b, k) {

@@ -227,6 +227,7 @@ type StreamInfo struct {
 	Oldest, Newest          time.Time // the range of Message.At; zero if it is empty
 	Bookmarks               map[string]string
 	Gaps                    []uint64 `json:",omitempty"` // ascending; messages may be missing just before each of these offsets
+	Dropped                 int64    `json:",omitempty"` // messages that its home had no room for, since that started
 }
 
 // Ensure waits until the named stream exists and records the filters of this node's definition, that is persisted, and all

@@ -112,7 +112,7 @@ func (st *stream) isOffered(now int64) bool {
 }
 
 func (s *Session) describeStream() StreamInfo {
-	info := StreamInfo{Name: s.streamName()}
+	info := StreamInfo{Name: s.streamName(), Dropped: s.e.hostEngine().connectorLosses.of(StreamLossPrefix + s.streamName()).Load()}
 	if h := s.e.homes.registry(); h != nil {
 		info.Home = h.Self()
 	}

@@ -124,6 +124,19 @@ func (s *Set) Connectors() (all []Connector) {
 	return all
 }
 
+// MessagePoster is the Plugin that posts an event for published messages.
+type MessagePoster interface {
+	// PostsMessages reports whether it does so for a topic.
+	PostsMessages(topic string) bool
+}
+
+// PostsMessages reports whether the web hook runs, and posts an event for each message that is published on a topic.
+func (s *Set) PostsMessages(topic string) bool {
+	p, _ := s.Running(KindWebHook)
+	poster, isRunning := p.(MessagePoster)
+	return isRunning && poster.PostsMessages(topic)
+}
+
 // Steer applies an action to a connector. It returns ErrNoConnector or the plugin's error.
 func (s *Set) Steer(ctx context.Context, kind, name string, a Action) error {
 	for _, plugin := range s.order {

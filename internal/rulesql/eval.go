@@ -43,6 +43,8 @@ type Evaluator struct {
 	UndefinedAsText bool
 	// Warn, if not nil, receives descriptions of likely mistakes, such as a comparison with an undefined value.
 	Warn func(string)
+	// Unmet, if not nil, receives each condition of WHERE or INCASE that is not true. Of several that AND joins, it is the first one.
+	Unmet func(condition string)
 	// Quick makes Run give up with [ErrSlow] where it would take long or wait.
 	Quick bool
 	// Budget, if not 0, replaces the limit on the work of a run that is not quick.
@@ -125,13 +127,28 @@ func (e *Evaluator) Run(s *Statement) (rows []Value, err error) {
 	columns, last := e.selectColumns(s.columns)
 	e.scope = columns
 	switch {
-	case s.where != nil && !s.where.eval(e).Bool():
+	case s.where != nil && !e.meets(s.where, s.whereText):
 	case !s.Foreach:
 		e.emit(columns)
 	case last.Kind() == Array:
 		e.forEach(columns, last, first)
 	}
 	return e.rows[first:len(e.rows):len(e.rows)], nil
+}
+
+// meets evaluates a condition, which was written as text.
+func (e *Evaluator) meets(x expr, text string) bool {
+	if e.Unmet == nil {
+		return x.eval(e).Bool()
+	}
+	if l, ok := x.(*logical); ok && l.and {
+		return e.meets(l.left, l.leftText) && e.meets(l.right, l.rightText)
+	}
+	isMet := x.eval(e).Bool()
+	if !isMet {
+		e.Unmet(text)
+	}
+	return isMet
 }
 
 // begin sets the limit on the work of a run.
@@ -272,7 +289,7 @@ func (e *Evaluator) forEach(columns []Member, elements Value, first int) {
 	for i := range elements.c.members {
 		e.spend(s.cost)
 		e.scope = name.write(e, append(scope[:0], columns...), elements.c.at(i))
-		if s.incase != nil && !s.incase.eval(e).Bool() {
+		if s.incase != nil && !e.meets(s.incase, s.incaseText) {
 			continue
 		}
 		if len(e.rows)-first == MaxRows {
@@ -319,6 +336,8 @@ func (e *Evaluator) built(k Kind, members []Member) Value {
 type logical struct {
 	and         bool
 	left, right expr
+
+	leftText, rightText string // as they were written; only for AND
 }
 
 func (l *logical) eval(e *Evaluator) Value {

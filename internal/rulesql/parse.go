@@ -43,9 +43,12 @@ func (p *parser) expression() expr {
 }
 
 func (p *parser) conjunction() expr {
+	start := p.token.start
 	x := p.negation()
-	for p.accept("AND") {
-		x = &logical{and: true, left: x, right: p.negation()}
+	for end := p.consumed; p.accept("AND"); end = p.consumed {
+		next := p.token.start
+		right := p.negation()
+		x = &logical{and: true, left: x, right: right, leftText: p.text[start:end], rightText: p.text[next:p.consumed]}
 	}
 	return x
 }

@@ -43,10 +43,11 @@ type Statement struct {
 	// Mistakes describes the expressions that can never work, each with the right spelling.
 	Mistakes []string
 
-	fields        []string // by their bit in a FieldSet
-	ownNames      []string // see IsOwnName
-	columns, do   []column
-	where, incase expr // nil if absent
+	fields                []string // by their bit in a FieldSet
+	ownNames              []string // see IsOwnName
+	columns, do           []column
+	where, incase         expr   // nil if absent
+	whereText, incaseText string // as they were written
 	// partialPayload is set if the columns write to "payload" only by selecting parts of it without an alias. Such
 	// columns do not hide the payload from the other clauses.
 	partialPayload bool
@@ -121,7 +122,9 @@ func (p *parser) statement() {
 			s.do = p.columns()
 		}
 		if p.accept("INCASE") {
+			start = p.token.start
 			s.incase = p.condition()
+			s.incaseText = p.text[start:p.consumed]
 		}
 	}
 	p.require("FROM")
@@ -133,7 +136,9 @@ func (p *parser) statement() {
 		p.failAt(start, "the rule would never run, because only EMQX has the event %s", excerpt(s.AbsentEvents[0]))
 	}
 	if p.accept("WHERE") {
+		start = p.token.start
 		s.where = p.condition()
+		s.whereText = p.text[start:p.consumed]
 	}
 	p.accept(";")
 	if p.token.kind != tokenEnd {

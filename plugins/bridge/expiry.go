@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -31,7 +32,11 @@ func (m outgoing) updateExpiry() (hasExpired bool) {
 
 // dropExpired removes a message from the outbox. The remote broker may have recorded the identifier of a QoS 2 message, so that is released.
 func (r *relay) dropExpired(m outgoing) {
-	r.queue.Discarded.Add(1)
+	name := string(m.Topic)
+	if queued := r.outbox.Unacknowledged(m.PacketID); m.queuedQoS > 0 && queued != nil { // m may have the remote topic
+		name = queued.Topic
+	}
+	r.queue.CountDiscarded(name, engine.DropExpired, 1)
 	if m.QoS == 2 {
 		r.ackOutbox(packet.TypePubrec, m.PacketID) // the outbox sends PUBREL
 	} else {

@@ -35,7 +35,7 @@ func (r *relay) receive(p *packet.Publish) error {
 	case r.session.duplicates.isDuplicate(p), p.QoS == 2 && r.session.unpublished[p.PacketID]:
 	case isExpiredRepeat(p):
 		if p.QoS < 2 || !r.outbox.AwaitsRelease(p.PacketID) { // otherwise it was published in time
-			r.queue.Discarded.Add(1)
+			r.queue.CountDiscarded(name, engine.DropExpired, 1)
 		}
 	case r.isOwn(p), r.settings.isReport(p.Topic), r.isReplay(name, p), r.session.echoes.consume(p):
 	case r.settings.isNotification(name), r.settings.notifiesRemote && r.settings.isNotification(string(p.Topic)):
@@ -46,7 +46,7 @@ func (r *relay) receive(p *packet.Publish) error {
 	case name == "" || len(name) > packet.MaxString:
 		r.queue.Drop(1, fmt.Errorf("the topic %.200q is empty or too long after applying receive_strip_prefix and receive_mountpoint", p.Topic))
 	case rejection != nil:
-		r.queue.Drop(1, fmt.Errorf("rejected a message on %.200q: %w", p.Topic, rejection))
+		r.queue.DropMessage(name, fmt.Errorf("rejected a message on %.200q: %w", p.Topic, rejection))
 	case r.adopted && p.QoS == 0:
 		r.mapResponseTopic(p)
 		r.publishOnHost(name, p)

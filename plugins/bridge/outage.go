@@ -33,13 +33,7 @@ func (b *bridge) beginOutage(s *settings) bool {
 		return false
 	}
 	b.offline = s
-	b.queue.Decline(func(name string, qos packet.QoS) bool {
-		drops := s.dropsOffline(name, qos)
-		if drops {
-			b.queue.Discarded.Add(1)
-		}
-		return drops
-	})
+	b.queue.Decline(s.dropsOffline)
 	b.discardQueued(s)
 	return true
 }
@@ -57,15 +51,21 @@ func (b *bridge) discardQueued(s *settings) {
 		return
 	}
 	for _, o := range []*engine.Outbox{b.queue.Outbox, b.adoptedOutbox()} {
-		switch {
-		case o == nil:
-		case s.dropOffline == dropAll:
+		if o == nil {
+			continue
+		}
+		o.Discard(func(name string, qos packet.QoS) bool {
+			drops := s.dropsOffline(name, qos)
+			if drops {
+				b.queue.CountDiscarded(name, engine.LossByOutage, 1)
+			}
+			return drops
+		})
+		if s.dropOffline == dropAll { // also the messages that are on disk or unacknowledged
 			if o.Info().Open > 0 {
 				b.note.setLostHandshakes(true)
 			}
-			b.queue.Discarded.Add(int64(o.Purge()))
-		default:
-			b.queue.Discarded.Add(int64(o.Discard(s.dropsOffline)))
+			b.queue.CountDiscarded("", engine.LossByOutage, o.Purge())
 		}
 	}
 }
@@ -100,7 +100,7 @@ func (c *client) noteFailure(err error) {
 	if hasMoved || errors.Is(err, errMoved) || errors.Is(err, errNoQuorum) || !c.beginOutage(c.settings) {
 		return
 	}
-	c.queue.Discarded.Add(int64(len(c.unsent)))
+	c.queue.CountDiscarded("", engine.LossByOutage, len(c.unsent))
 	c.unsent = nil
 	if c.settings.dropOffline == dropAll { // the rejected messages are gone
 		c.triage, c.holds = triage{qos2Works: c.triage.qos2Works}, nil

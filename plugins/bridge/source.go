@@ -52,7 +52,7 @@ func (c *client) divertToRules(m *engine.Message) (handled bool, code packet.Rea
 		c.queue.Failed(err)
 		return true, packet.QuotaExceeded
 	case err != nil:
-		c.queue.Drop(1, err)
+		c.queue.DropMessage(m.Topic, err)
 	}
 	return true, packet.Success
 }

@@ -177,6 +177,7 @@ func (s *ruleSet) problemOf(r *rule) string {
 type Forecast struct {
 	Rule
 	FullSink string // a sink of the rule that rejects messages because its queue is full; usually empty
+	rule     *rule
 }
 
 // Foresee returns the rules that would run on a message with the given topic.
@@ -188,7 +189,7 @@ func (e *Engine) Foresee(name string) (all []Forecast) {
 	in := input{e: e, m: &engine.Message{Topic: name}}
 	for _, r := range list.rules {
 		if r.trial == nil {
-			all = append(all, Forecast{r.Rule, r.fullSink(in.tenant())})
+			all = append(all, Forecast{r.Rule, r.fullSink(in.tenant()), r})
 		}
 	}
 	return all

@@ -227,7 +227,7 @@ func (s validatingSet) runCheck(c *check, m *engine.Message, quick bool) error {
 	return rulesql.ValidateInTurn(c.schema, m.Payload, c.MessageType, &c.quickLimit)
 }
 
-func (f finding) rejects() bool { return f.reason != "" && f.FailureAction != failureIgnore }
+func (f finding) rejects() bool { return f.reason != "" && f.Rejects() }
 
 // Validate implements engine.Validator.
 func (s validatingSet) Validate(m *engine.Message, quick bool) (invalid *engine.InvalidPayload, slow bool) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -132,11 +133,29 @@ func (w *webHook) hooks() map[string]engine.Hooks {
 	}
 }
 
+// selects reports whether the rule applies to an event with the given topic, which is empty if it has none.
+func (r rule) selects(name string) bool {
+	return r.filter == "" || name == "" || topic.Match(r.filter, name)
+}
+
+// PostsMessages implements plugins.MessagePoster.
+func (w *webHook) PostsMessages(name string) bool {
+	return !topic.IsSys(name) && slices.ContainsFunc(w.current.Load().rules[messagePublish], func(r rule) bool { return r.selects(name) })
+}
+
+// findEventTopic returns the field "topic" of a queued event, or "". Quotes inside of strings are escaped, so it need not parse the rest.
+func findEventTopic(m *engine.Message) (name string) {
+	if _, rest, found := bytes.Cut(m.Payload, []byte(`"topic":`)); found {
+		_ = json.NewDecoder(bytes.NewReader(rest)).Decode(&name) // it stays empty after an error
+	}
+	return name
+}
+
 // emit queues an event once for each rule that matches it. m is the message that the event is about, or nil.
 func (w *webHook) emit(event string, b body, m *engine.Message) {
 	s := w.current.Load()
 	for _, r := range s.rules[event] {
-		if r.filter != "" && b.Topic != "" && !topic.Match(r.filter, b.Topic) {
+		if !r.selects(b.Topic) {
 			continue
 		}
 		b.Action = r.action
@@ -148,7 +167,7 @@ func (w *webHook) emit(event string, b body, m *engine.Message) {
 			}
 		}
 		if err := w.put(b, m); err != nil {
-			w.queue.Drop(1, err)
+			w.queue.DropMessage(b.Topic, err)
 		}
 	}
 }

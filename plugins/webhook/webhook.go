@@ -67,6 +67,7 @@ type record struct {
 // Start implements plugins.Plugin.
 func (w *webHook) Start(ctx context.Context, env plugins.Env) error {
 	w.env, w.queue, w.unhook = env, outbox.Open(env, name), map[string]func(){}
+	w.queue.NameTopics(findEventTopic)
 	if err := w.Configure(ctx, env.Config); err != nil {
 		return err
 	}
@@ -200,7 +201,8 @@ func (w *webHook) Steer(ctx context.Context, _ string, a plugins.Action) error {
 }
 
 var (
-	_ plugins.Configurer = (*webHook)(nil)
-	_ plugins.Health     = (*webHook)(nil)
-	_ plugins.Connecting = (*webHook)(nil)
+	_ plugins.Configurer    = (*webHook)(nil)
+	_ plugins.Health        = (*webHook)(nil)
+	_ plugins.Connecting    = (*webHook)(nil)
+	_ plugins.MessagePoster = (*webHook)(nil)
 )

@@ -52,8 +52,6 @@ func MaxBytes(cfg *config.Config, prefix string) int64 {
 type Queue struct {
 	*engine.Outbox
 	Sent, Received, Late atomic.Int64
-	// Discarded counts the messages that the settings say to drop. They are reported as dropped, but raise no alarm.
-	Discarded atomic.Int64
 
 	old          oldMessages
 	dead         *engine.Outbox
@@ -69,19 +67,20 @@ type Queue struct {
 	alarms *engine.Alarms
 	log    *slog.Logger
 
-	mu             sync.Mutex // guards all below
-	evicted        int64      // OutboxInfo.Dropped at the last call of Look
-	deadEvicted    int64      // the same for the dead letters
-	deadReason     string     // why the latest message became a dead letter
-	rejections     rejections
-	dropped        int64
-	why            error // the cause of the latest drop, until Look has reported it
-	droppedAt      time.Time
-	err            error
-	errAt          time.Time
-	ratesAt        time.Time
-	sent, received int64 // the counters at ratesAt
-	out, in        float64
+	mu              sync.Mutex // guards all below
+	evicted         int64      // OutboxInfo.Dropped at the last call of Look
+	deadEvicted     int64      // the same for the dead letters
+	discardedBefore int64      // OutboxInfo.Discarded when the counters began; those messages count as dropped, but raise no alarm
+	deadReason      string     // why the latest message became a dead letter
+	rejections      rejections
+	dropped         int64
+	why             error // the cause of the latest drop, until Look has reported it
+	droppedAt       time.Time
+	err             error
+	errAt           time.Time
+	ratesAt         time.Time
+	sent, received  int64 // the counters at ratesAt
+	out, in         float64
 }
 
 // Open returns the named queue, including the messages that it held when the node stopped. Until Limit and
@@ -95,7 +94,7 @@ func Open(env plugins.Env, name string) *Queue {
 	dead.Limit(0, 0)
 	return &Queue{
 		Outbox: o, dead: dead, env: env, alarms: env.Engine.Alarms(), log: backend.LimitedLogger(env.Logger.With("outbox", name), env.Config),
-		evicted: had.Dropped, deadEvicted: hadDead.Dropped, ratesAt: time.Now(),
+		evicted: had.Dropped, deadEvicted: hadDead.Dropped, discardedBefore: had.Discarded, ratesAt: time.Now(),
 		deadSummary: "some messages could not be delivered",
 	}
 }
@@ -140,8 +139,22 @@ func (q *Queue) Forget(target error) {
 	}
 }
 
-// Drop counts n discarded messages. why must not contain secrets. Drop may be called from a hook.
-func (q *Queue) Drop(n int, why error) {
+// Drop counts n lost messages, which raise an alarm and appear in the event log. why must not quote a secret or a payload. Drop may be
+// called from a hook.
+func (q *Queue) Drop(n int, why error) { q.drop("", n, why) }
+
+// DropMessage is Drop for one message whose topic is known.
+func (q *Queue) DropMessage(topic string, why error) { q.drop(topic, 1, why) }
+
+// Purge is [engine.Outbox.Purge] for an operator's command, which it records in the event log.
+func (q *Queue) Purge() int {
+	n := q.Outbox.Purge()
+	q.ReportLoss("", "an operator deleted the queued messages", n)
+	return n
+}
+
+func (q *Queue) drop(topic string, n int, why error) {
+	q.ReportLoss(topic, why.Error(), n)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.dropped += int64(n)
@@ -196,13 +209,13 @@ func Size(o *engine.Outbox, i engine.OutboxInfo) int64 {
 
 // ResetCounters clears the counters, the rates and the latest error, for a new connector that has the name of a deleted one.
 func (q *Queue) ResetCounters() {
-	evicted := q.Info().Dropped
+	i := q.Info()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, counter := range []*atomic.Int64{&q.Sent, &q.Received, &q.Late, &q.Discarded, &q.deadLettered} {
+	for _, counter := range []*atomic.Int64{&q.Sent, &q.Received, &q.Late, &q.deadLettered} {
 		counter.Store(0)
 	}
-	q.evicted, q.dropped, q.rejections = evicted, 0, rejections{}
+	q.evicted, q.discardedBefore, q.dropped, q.rejections = i.Dropped, i.Discarded, 0, rejections{}
 	q.sent, q.received, q.out, q.in = 0, 0, 0, 0
 	q.err, q.errAt = nil, time.Time{}
 }
@@ -213,7 +226,7 @@ func (q *Queue) Describe(cfg *config.Config) plugins.Connector {
 	bytes := Size(q.Outbox, i)
 	q.mu.Lock()
 	c := plugins.Connector{
-		Queue: i.Len, QueueBytes: bytes, Oldest: i.Oldest, Dropped: q.dropped + q.Discarded.Load() + max(i.Dropped-q.evicted, 0),
+		Queue: i.Len, QueueBytes: bytes, Oldest: i.Oldest, Dropped: q.dropped + i.Discarded - q.discardedBefore + max(i.Dropped-q.evicted, 0),
 		Sent: q.Sent.Load(), Received: q.Received.Load(), Late: q.Late.Load(), Out: q.out, In: q.in, ErrorAt: q.errAt,
 		DeadLetters: dead.Len, DeadLettered: q.deadLettered.Load(),
 	}

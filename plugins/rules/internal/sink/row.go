@@ -108,6 +108,16 @@ func (r *Row) appendProperties(p packet.Properties, series string, number uint64
 	return p
 }
 
+// findRowTopic returns the topic of the message from which a queued row was made, or "".
+func findRowTopic(m *engine.Message) string {
+	for name, value := range packet.Properties(m.Properties).User() {
+		if string(name) == deadletter.RowTopic {
+			return string(value)
+		}
+	}
+	return ""
+}
+
 // mayHoldJSON reports whether the row may have a string that is valid JSON. Otherwise Row.JSON makes no difference.
 func (r *Row) mayHoldJSON() bool {
 	for _, v := range r.Members() {

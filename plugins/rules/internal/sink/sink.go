@@ -66,6 +66,7 @@ func (s *Set) Get(name string) *Sink {
 	k := s.sinks[name]
 	if k == nil {
 		k = &Sink{name: name, env: s.env, series: rand.Text()[:12], queue: outbox.Open(s.env, plugins.QueueName(plugins.KindSink, name))}
+		k.queue.NameTopics(findRowTopic)
 		k.setLimits(limits{rows: undefinedRows, bytes: undefinedBytes, refuse: true})
 		s.sinks[name] = k
 		s.env.Engine.Scheduler().Notify()
@@ -425,12 +426,12 @@ func (k *Sink) Put(r Row, d *engine.Derivation) error {
 		return err
 	}
 	if !d.Refusable() && k.Full(r.Tenant) {
-		k.queue.Drop(1, errFull)
+		k.queue.DropMessage(r.Topic, errFull)
 		return errFull
 	}
 	err = k.put(&r, d, via, &k.lastTime)
 	if err != nil && !(d.Refusable() && errors.Is(err, engine.ErrStore)) {
-		k.queue.Drop(1, err)
+		k.queue.DropMessage(r.Topic, err)
 	}
 	return err
 }

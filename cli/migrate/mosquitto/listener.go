@@ -16,6 +16,7 @@ type listener struct {
 	port, host string
 	authConfig
 	anonymous   bool
+	anonymousAt string    // the file and line that state it, or ""
 	conflicting bool      // it has other users or rules than the ones that are migrated
 	policy      *policy   // the rules of its own ACL file; nil if it has the common rules, or none
 	origin      *listener // for a further address of a host name, the listener that states the name
@@ -297,8 +298,15 @@ func (r *reader) zone(l *listener, name string, anonymous bool) (made bool) {
 	// A reload that moves a listener to another zone disconnects its clients, so one that may come to need a zone has it from the start.
 	made = r.start != nil && (r.conf.perListener || l.host != "" && !net.ParseIP(l.host).IsUnspecified())
 	set := func(option, key, value string) {
-		r.set(option, "zone."+name+"."+key, value)
+		key = "zone." + name + "." + key
+		r.set(option, key, value)
 		made = made || value != ""
+		if r.start != nil && value != "" && r.start.places[key] == "" { // it follows from several options of the listener
+			r.start.places[key] = l.place()
+			if strings.HasSuffix(key, ".allow_anonymous") {
+				r.start.places[key] = cmp.Or(l.anonymousAt, l.place())
+			}
+		}
 	}
 	set("max_qos", "max_qos_allowed", l.word("max_qos"))
 	set("max_topic_alias", "max_topic_alias", l.word("max_topic_alias"))

@@ -153,9 +153,12 @@ func (r *reader) resolveAuth() {
 			}
 		}
 		l.anonymous = s.flag("allow_anonymous", c.localOnly && !l.hasLogins())
+		for _, o := range s.all("allow_anonymous") {
+			l.anonymousAt = o.place
+		}
 		for _, o := range l.section { // with per_listener_settings, both options set the same value
 			if o.name == "allow_anonymous" || o.name == "listener_allow_anonymous" {
-				l.anonymous = section{o}.flag(o.name, false)
+				l.anonymous, l.anonymousAt = section{o}.flag(o.name, false), o.place
 			}
 		}
 		l.anonymous = l.anonymous && !l.unknown

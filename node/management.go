@@ -116,6 +116,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 	s.Events = events.New(events.Options{Node: n.name, Engine: n.engine, Config: n.Config}, c)
 	s.Explainer = explain.New(explain.Options{
 		Node: n.name, Engine: n.engine, Config: n.Config, Events: s.Events, Plugins: n.plugins, Row: s.Monitor.Row, ClusterStatus: (*members)(n).Status,
+		Connectors: s.Connectors.Connectors, Stream: s.Streams.Stream,
 	}, c)
 	s.Checklist = checklist.New(checklist.Options{
 		Engine: n.engine, Config: n.Config, Monitor: s.Monitor, Status: n.status, IsTiebreaker: n.IsTiebreaker(),

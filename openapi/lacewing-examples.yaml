@@ -77,6 +77,9 @@ list_events:
       - {client_id: pump-7, username: pump, kind: connected, address: '192.0.2.7:51234', at: '2026-12-26T08:00:00Z', count: 1,
         node: emqx@127.0.0.1}
     since: '2026-12-26T08:00:00Z'
+list_events.connector:
+  parameters: {connector: bridge/plant, topic: sensors/#}
+  response: {items: [], since: '2026-12-26T08:00:00Z'}
 
 # Topics
 
@@ -132,11 +135,25 @@ explain:
   response:
     arrives: 'yes'
     receivers: 1
+    unchecked: [the publisher's login and access rules]
     steps:
       - {client_id: pump-7, message: 'the client''s subscriptions match: cmd/#', node: emqx@127.0.0.1, outcome: passes,
         stage: routes}
       - {client_id: pump-7, message: the message is sent immediately with QoS 0, node: emqx@127.0.0.1, outcome: passes,
         stage: delivery}
+explain.payload:
+  before: [create_rule]
+  request: {topic: sensors/pump-7, payload: '{"temp":15}', qos: 1}
+  varies: [message, advice, state]
+  response:
+    arrives: 'no'
+    receivers: 0
+    connectors: [{kind: sink, name: alerts, node: emqx@127.0.0.1, state: running, arrives: 'no', queue: 0}]
+    steps:
+      - {stage: rules, outcome: note, node: emqx@127.0.0.1, rule: hot, message: rule hot yields no row for the message, condition: temp > 20,
+        advice: 'compare the payload with the rule''s conditions: lacewing ctl rules show hot'}
+      - {stage: delivery, outcome: note, node: emqx@127.0.0.1, message: 'sink alerts gets no row; its state is running, and its queue is empty'}
+      - {stage: routes, outcome: ends, node: emqx@127.0.0.1, message: 'no subscriber can currently receive sensors/pump-7, and no connector gets the message'}
 list_delayed:
   given: [delayed]
   response:

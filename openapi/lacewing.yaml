@@ -673,12 +673,14 @@ paths:
       tags: [Clients]
       summary: List client events
       description: >-
-        Returns connects, disconnects with their reasons, rejections and dropped messages, newest first. Each node keeps
+        Returns connects, disconnects with their reasons, rejections, and the messages that were dropped for clients and connectors, newest first. Each node keeps
         its latest events in memory (`events.size`). Repeats of the same event for the same client are merged into one
         row with a count.
       parameters:
         - {name: client_id, in: query, description: Only results for this client ID., schema: {type: string, maxLength: 65535}}
         - {name: username, in: query, description: Only events for this username., schema: {type: string, maxLength: 65535}}
+        - {name: connector, in: query, description: 'Only events of this connector, such as `bridge/hub`.', schema: {type: string, maxLength: 200}}
+        - {name: topic, in: query, description: Only events whose topic equals or matches this filter., schema: {type: string, maxLength: 65535}}
         - {name: kind, in: query, description: Only events of this kind., schema: {$ref: '#/components/schemas/EventKind'}}
         - {name: before, in: query, description: Only events before this time., schema: {type: string, format: date-time}}
         - {$ref: '#/components/parameters/cursor'}
@@ -1600,9 +1602,10 @@ paths:
       tags: [Topics]
       summary: Explain whether a message would be delivered
       description: >-
-        Follows a hypothetical message from its publisher to a receiver through login, access rules, topic rewriting,
-        routing, shared subscriptions, queuing and delivery. Nothing is published, and no login attempt is counted.
-        Specify a publisher, a receiver or both.
+        Follows a hypothetical message from its publisher to its receivers through login, limits, access rules, topic rewriting,
+        validations, rules, routing, shared subscriptions, queuing and delivery. Bridges, sinks, web hooks and streams are receivers too.
+        With a payload, the validations and rules run on it. Nothing is published, sent, counted or stored, and no script or
+        external backend is called.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/Question'}}}
@@ -4005,7 +4008,7 @@ components:
         node: {type: string}
         kind: {$ref: '#/components/schemas/EventKind'}
         client_id: {type: string, description: Empty in the event of a connector.}
-        connector: {type: string, description: 'The slow receiver, if it is no client: `bridge/NAME`, `sink/NAME`, `web_hook` or `node/NAME`.'}
+        connector: {type: string, description: 'The receiver that is slow or has dropped messages, if it is no client: `bridge/NAME`, `sink/NAME`, `stream/NAME`, `rule/NAME`, `web_hook` or `node/NAME`.'}
         username: {type: string}
         address: {type: string}
         by: {type: string, enum: [client, broker, network, operator], description: Who ended the connection.}
@@ -4250,6 +4253,7 @@ components:
         newest: {type: string, format: date-time, description: Absent if the stream is empty.}
         readers: {type: integer, format: int64, description: Replay subscriptions on all nodes.}
         gaps: {type: integer, format: int64, description: 'How often the stream may have missed messages, or removed messages before a reader had reached them, since each node started.'}
+        dropped: {type: integer, format: int64, description: 'Messages that the home node had no room for, since it started. Absent if there are none.', x-go-type-skip-optional-pointer: true}
         etag: {type: string, description: 'The ETag with its quotes, to send as `If-Match`. Absent if the stream has no definition.', x-go-type-skip-optional-pointer: true}
       example:
         {name: plant, filters: ['sensors/#'], max_age: 30d, max_size: 1GB, max_age_seconds: 2592000, max_size_bytes: 1073741824, source: api, state: recording,
@@ -4752,10 +4756,12 @@ components:
         topic: {type: string, minLength: 1, maxLength: 65535}
         publisher: {type: string, description: Client ID of the publisher.}
         receiver: {type: string, description: Client ID of the intended receiver.}
-        username: {type: string, description: Username of the publisher. It is used only if the publisher is not connected.}
+        username: {type: string, description: 'Username of the publisher. It is used only if the publisher is not connected. Without `publisher`, it stands for a client of that user with any client ID.'}
         qos: {type: integer, minimum: 0, maximum: 2, default: 0}
         retain: {type: boolean, default: false}
-        size: {type: integer, minimum: 0, maximum: 268435455, description: 'Payload size in bytes. Without it, the payload has one byte.'}
+        size: {type: integer, minimum: 0, maximum: 268435455, description: 'Payload size in bytes. It is ignored if `payload` is given. Without either, the payload has one byte.'}
+        payload: {type: string, description: The payload on which the validations and rules run.}
+        base64: {type: boolean, description: Whether `payload` is in base64., x-go-type-skip-optional-pointer: true}
 
     Step:
       type: object
@@ -4768,13 +4774,44 @@ components:
         client_id: {type: string}
         rule: {type: string, description: The rule or setting that decided.}
         advice: {type: string, description: A suggested fix.}
+        rows: {type: array, items: {type: string}, description: 'Only for admins. The first ten rows that a rule yields, each as JSON text.', x-go-type-skip-optional-pointer: true}
+        condition: {type: string, description: Only for admins. The condition of a rule that the message does not meet., x-go-type-skip-optional-pointer: true}
+        details: {type: array, items: {type: string}, description: 'Only for admins. Errors, warnings and hints, which may quote a payload, a statement or a schema.', x-go-type-skip-optional-pointer: true}
+
+    ConnectorReceiver:
+      type: object
+      description: A bridge, sink, web hook or stream on the path of a message.
+      required: [kind, name, state, arrives, queue]
+      properties:
+        kind:
+          type: string
+          enum: [bridge, sink, web_hook, stream]
+          x-enum-varnames: [ReceiverBridge, ReceiverSink, ReceiverWebHook, ReceiverStream]
+        name: {type: string}
+        node: {type: string, description: The node whose state is shown., x-go-type-skip-optional-pointer: true}
+        state: {type: string, description: 'The state as in `list_connectors` or `list_streams`, or `unknown` if the node that runs the connector does not answer.'}
+        arrives:
+          type: string
+          description: 'Whether the connector sends or records the message, or a row or an event for it. `later` means that it stays queued for now.'
+          enum: ['yes', 'no', later, unsure]
+          x-enum-varnames: [ConnectorGets, ConnectorMisses, ConnectorGetsLater, ConnectorMayGet]
+        queue: {type: integer, description: Queued messages on all nodes that answer. A stream has no queue.}
+        queue_age: {type: number, format: double, description: Age of the oldest queued message in seconds. Absent if the queue is empty.}
 
     Explanation:
       type: object
       required: [steps, arrives, receivers]
       properties:
-        arrives: {type: string, enum: ['yes', 'no', later, unsure], description: 'Whether the receiver gets the message, or whether any client does if no receiver was specified.'}
-        receivers: {type: integer, description: Number of clients that would get the message.}
+        arrives: {type: string, enum: ['yes', 'no', later, unsure], description: 'Whether the receiver gets the message, or whether any client or connector does if no receiver was specified. It is `unsure` if a step between the publisher and the receivers could not be checked, and `later` if a connector only queues the message.'}
+        receivers: {type: integer, description: Number of clients that would get the message. Connectors are not counted.}
+        connectors: {type: array, items: {$ref: '#/components/schemas/ConnectorReceiver'}, x-go-type-skip-optional-pointer: true}
+        unchecked:
+          type: array
+          items: {type: string}
+          description: >-
+            What has not been checked. Delivery is certain only if this field is absent. With `yes` or `later`, it can only name the two ends of the
+            path: a publisher that was not specified, and the remote system of a connector.
+          x-go-type-skip-optional-pointer: true
         steps: {type: array, items: {$ref: '#/components/schemas/Step'}}
 
     NodeState:
@@ -4904,7 +4941,7 @@ components:
         node: {type: string}
         name: {type: string, example: 'mqtt:tcp external'}
         address: {type: string, example: '0.0.0.0:1883'}
-        path: {type: string, description: The URL path of a WebSocket listener., example: /mqtt, x-go-type-skip-optional-pointer: true}
+        path: {type: string, description: 'The URL path of a WebSocket listener, or `*` if it accepts any.', example: /mqtt, x-go-type-skip-optional-pointer: true}
         zone: {type: string, example: external}
         anonymous: {type: boolean, description: Whether a client on another machine can connect without a password or a certificate.}
         no_plugin:
@@ -4962,6 +4999,7 @@ components:
         source: {type: string, description: 'The exact source, such as a file and line.', x-go-type-skip-optional-pointer: true}
         pending: {type: string, description: 'The different value that takes effect at the next restart, if there is one.'}
         overridden: {type: string, description: 'The different value from the file, the environment or a flag that a runtime value overrides.'}
+        translated_from: {type: string, description: 'If the value names a file that is generated from mosquitto''s files, the files to edit.', x-go-type-skip-optional-pointer: true}
         app: {type: string, description: The application name under which REST API v3 changes the key. Absent if it cannot., x-go-type-skip-optional-pointer: true}
         plugin: {type: string, description: The plugin that owns the key., example: emqx_retainer, x-go-type-skip-optional-pointer: true}
         description: {type: string}
@@ -5076,6 +5114,7 @@ components:
         source: {$ref: '#/components/schemas/AccessRuleSource'}
         version: {type: integer, description: The version of the cluster's rules., x-go-type-skip-optional-pointer: true}
         file: {type: string, description: Absolute path of the ACL file., x-go-type-skip-optional-pointer: true}
+        translated_from: {type: string, description: 'On a node that runs a `mosquitto.conf`, the files to edit. `file` is generated from them.', x-go-type-skip-optional-pointer: true}
         rules: {type: integer, description: Number of rules.}
         digest: {type: string, description: 'A checksum of the rules that ignores comments and layout.'}
 

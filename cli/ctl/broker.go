@@ -221,6 +221,9 @@ func (s *session) openListeners(cmd *cobra.Command, _ []string) error {
 	for _, n := range all.Value {
 		for _, l := range n.Listeners {
 			name := text(names[[3]string{n.Node, l.Protocol, l.ListenOn}])
+			if l.Protocol == "mqtt:ws" && names[[3]string{n.Node, l.Protocol, l.ListenOn}] == "" { // the one of the test client is not configured
+				name = "console"
+			}
 			if err := p.row(l, n.Node, l.Protocol, l.ListenOn, l.CurrentConns, l.MaxConns, l.Acceptors, formatDisconnects(l.ShutdownCount), name); err != nil {
 				return err
 			}

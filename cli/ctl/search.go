@@ -275,14 +275,14 @@ func (s *session) subscriptionsSearch() *cobra.Command {
 
 func (s *session) eventsCommand() *cobra.Command {
 	const kinds = "connected, disconnected, taken_over, kicked, refused_login, refused_publish, refused_subscribe, subscription_resumed, dropped, slow or session_ended"
-	var user, kind string
+	var user, kind, connector, filter string
 	limit := 50
-	c := leaf("events [clientid]", "List recent client events, newest first", func(cmd *cobra.Command, args []string) error {
+	c := leaf("events [clientid]", "List recent events of clients and connectors, newest first", func(cmd *cobra.Command, args []string) error {
 		only, err := choose[lacewing.EventKind]("kind of event", kind, kinds)
 		if err != nil {
 			return err
 		}
-		in := &lacewing.ListEventsParams{Username: optional[string](user), Kind: only, Limit: &limit}
+		in := &lacewing.ListEventsParams{Username: optional[string](user), Kind: only, Limit: &limit, Connector: optional[string](connector), Topic: optional[string](filter)}
 		if len(args) > 0 {
 			in.ClientId = &args[0]
 		}
@@ -299,6 +299,8 @@ func (s *session) eventsCommand() *cobra.Command {
 		return p.end()
 	})
 	c.Flags().StringVar(&user, "of-user", "", "show only the events of this `USERNAME`")
+	c.Flags().StringVar(&connector, "connector", "", "show only the events of this `CONNECTOR`, such as bridge/hub, sink/db or web_hook")
+	c.Flags().StringVar(&filter, "topic", "", "show only events whose topic matches this `FILTER`")
 	c.Flags().StringVar(&kind, "kind", "", "show only events of this `KIND`: "+kinds)
 	c.Flags().IntVarP(&limit, "limit", "n", limit, "maximum `NUMBER` of rows, up to 1000")
 	return c

@@ -69,7 +69,7 @@ func (s *session) showStream(cmd *cobra.Command, args []string) error {
 			{"max age", limitText(st.MaxAge, st.MaxAgeSeconds)}, {"max size", limitText(st.MaxSize, st.MaxSizeBytes)}, {"replay", replayText(st)}, {"node", orDash(st.Node)},
 			{"messages", st.Messages}, {"size", bytesize.Format(st.Bytes)}, {"first offset", st.FirstOffset}, {"last offset", st.LastOffset},
 			{"oldest", localTime(st.Oldest)}, {"newest", localTime(st.Newest)}, {"readers", st.Readers}, {"gaps", st.Gaps},
-			{"size on disk", sizeOrDash(st.DiskBytes)},
+			{"dropped", st.Dropped}, {"size on disk", sizeOrDash(st.DiskBytes)},
 		})
 	})
 }

@@ -129,6 +129,9 @@ func (s *Service) accessState() nodeState {
 		ClientCAs:    s.enforcer.ClientCAs(),
 		IsInheriting: s.enforcer.IsInheriting(),
 	}
+	if set.File != "" {
+		state.Rules.TranslatedFrom = admin.OriginalACLFile(s.cluster.Config())
+	}
 	if set.Invalid != nil {
 		state.Unusable = set.Invalid.Error()
 	}

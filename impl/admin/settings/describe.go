@@ -83,6 +83,9 @@ func describeSettings(cfg *config.Config) (rows []api.DescribedSetting) {
 		row := describeKey(v.Row)
 		row.Key, row.Value, row.Origin, row.Source = v.Key, v.Text, v.Origin.String(), v.Source
 		row.Auto, row.Result = isAuto(cfg, v), describeResult(cfg, v)
+		if v.Key == config.ACLFileKey {
+			row.TranslatedFrom = admin.OriginalACLFile(cfg)
+		}
 		if cfg.IsSet(v.Key) {
 			row.Stated = new(cfg.Raw(v.Key))
 		} else { // it has no value of its own to reset

@@ -109,7 +109,7 @@ func (s *Service) describeAll(ctx context.Context, c *catalog) []api.Stream {
 func (s *Service) describe(c *catalog, name string, info engine.StreamInfo, missing api.StreamState) api.Stream {
 	out := api.Stream{
 		Name: name, Filters: []string{}, MaxAge: "0", MaxSize: "0", Source: api.StreamUndefined, State: missing,
-		Messages: info.Messages, Bytes: info.Bytes, FirstOffset: int64(info.FirstOffset), LastOffset: int64(info.LastOffset),
+		Messages: info.Messages, Bytes: info.Bytes, FirstOffset: int64(info.FirstOffset), LastOffset: int64(info.LastOffset), Dropped: info.Dropped,
 	}
 	if info.Name != "" {
 		out.State, out.Node = api.StreamStopped, conv.NonZero(s.hostOf(info.Home))

@@ -1,4 +1,4 @@
-// Package events keeps the recent events of each node's clients in memory: connects, disconnects, rejections and dropped
+// Package events keeps the recent events of each node's clients and connectors in memory: connects, disconnects, rejections and dropped
 // messages. The node that receives an API request queries all nodes and merges their events.
 package events
 
@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/clock"
@@ -75,7 +76,7 @@ func (l *Log) Configure() {
 		l.remove()
 		l.remove = nil
 	} else if l.remove == nil {
-		l.remove = l.o.Engine.AddHooks("events", engine.Hooks{Happened: l.happened, Lost: l.lost, Slow: l.slow})
+		l.remove = l.o.Engine.AddHooks("events", engine.Hooks{Happened: l.happened, Lost: l.lost, ConnectorLost: l.connectorLost, Slow: l.slow})
 	}
 }
 
@@ -92,7 +93,7 @@ func (l *Log) gather() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tallies.flush(l.clock.Now(), func(e event) {
-		if e.user == "" { // drop events carry no username, and the client may be offline
+		if e.user == "" && e.connector == "" { // drop events carry no username, and the client may be offline
 			e.user, _ = l.o.Engine.UsernameOf(e.id)
 		}
 		l.ring.add(truncateEvent(e))
@@ -217,10 +218,22 @@ func withDetail(reason, detail string) string {
 
 // lost is the engine hook for dropped messages. The engine holds locks while it runs.
 func (l *Log) lost(id, topic, reason string) {
-	l.tallies.count(event{kind: api.EventKindDropped, id: id, topic: topic, reason: reason}, func(e *event) {
-		e.at = l.clock.Now()
-		e.first = e.at
-	})
+	l.tallies.count(event{kind: api.EventKindDropped, id: id, topic: topic, reason: reason, count: 1}, l.stamp)
+}
+
+// connectorLost is lost for the messages of a connector.
+func (l *Log) connectorLost(name, topic, reason string, n int) {
+	l.tallies.count(event{kind: api.EventKindDropped, connector: name, topic: topic, reason: reason, count: int64(n)}, l.stamp)
+}
+
+func (l *Log) stamp(e *event) {
+	e.at = l.clock.Now()
+	e.first = e.at
+}
+
+// matchesOptions reports whether an event has the connector and the topic that p asks for, if any.
+func matchesOptions(p *api.ListEventsParams, connector, name string) bool {
+	return (p.Connector == nil || connector == *p.Connector) && (p.Topic == nil || name == *p.Topic || name != "" && topic.Match(*p.Topic, name))
 }
 
 // listOwn handles askEvents on this node.
@@ -240,7 +253,7 @@ func (l *Log) listOwn(_ context.Context, p api.ListEventsParams) (api.Events, er
 	}
 	id, user := is(p.ClientId), is(p.Username)
 	found, since := l.ring.list(admin.RowLimit(p.Limit, 50), func(e *event) bool {
-		return e.at < before && (p.Kind == nil || e.kind == *p.Kind) && id(e.id) && user(e.user)
+		return e.at < before && (p.Kind == nil || e.kind == *p.Kind) && id(e.id) && user(e.user) && matchesOptions(&p, e.connector, e.topic)
 	})
 	from := time.Unix(0, since+offset).UTC()
 	out := api.Events{Items: make([]api.Event, len(found)), Since: &from}
@@ -259,6 +272,9 @@ func (e *event) show(node string, offset int64) api.Event {
 	out := api.Event{At: time.Unix(0, e.at+offset).UTC(), Node: node, Kind: e.kind, ClientId: e.id, Count: int(e.count),
 		Username: conv.NonZero(e.user), Reason: conv.NonZero(reason), Topic: conv.NonZero(e.topic), By: conv.NonZero(e.by)}
 	out.Connector = conv.NonZero(e.connector)
+	if e.connector != "" && e.reason == engine.DropQueueFull {
+		out.Reason = new("the connector has no room for the message")
+	}
 	if e.kind == api.EventKindSlow {
 		out.Duration, out.Reason = new(float64(e.took.Milliseconds())), new("the slowest delivery took "+e.took.Round(time.Millisecond).String())
 	}
@@ -284,7 +300,9 @@ func (l *Log) List(ctx context.Context, p api.ListEventsParams) (api.Events, err
 	}
 	out := api.Events{Items: []api.Event{}}
 	for _, of := range all {
-		out.Items = append(out.Items, of.Value.Items...)
+		out.Items = append(out.Items, slices.DeleteFunc(of.Value.Items, func(e api.Event) bool { // release 0.13.0 ignores these two options
+			return !matchesOptions(&p, conv.Deref(e.Connector), conv.Deref(e.Topic))
+		})...)
 		if since := of.Value.Since; since != nil && (out.Since == nil || since.After(*out.Since)) {
 			out.Since = since
 		}
@@ -295,8 +313,17 @@ func (l *Log) List(ctx context.Context, p api.ListEventsParams) (api.Events, err
 }
 
 // OfClient returns a client's events of one kind from all nodes, newest first. It omits a node that does not answer.
-func (l *Log) OfClient(ctx context.Context, id string, kind api.EventKind) (all []api.Event) {
-	nodes, _ := askEvents.Ask(ctx, l.cluster, "", api.ListEventsParams{ClientId: &id, Kind: &kind})
+func (l *Log) OfClient(ctx context.Context, id string, kind api.EventKind) []api.Event {
+	return l.collect(ctx, api.ListEventsParams{ClientId: &id, Kind: &kind})
+}
+
+// OfUser is [Log.OfClient] for all clients with a username.
+func (l *Log) OfUser(ctx context.Context, username string, kind api.EventKind) []api.Event {
+	return l.collect(ctx, api.ListEventsParams{Username: &username, Kind: &kind})
+}
+
+func (l *Log) collect(ctx context.Context, p api.ListEventsParams) (all []api.Event) {
+	nodes, _ := askEvents.Ask(ctx, l.cluster, "", p)
 	for _, n := range nodes {
 		all = append(all, n.Value.Items...)
 	}

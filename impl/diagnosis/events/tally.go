@@ -30,17 +30,17 @@ type tally struct {
 	longest  atomic.Int64 // the highest event.took since the last flush
 }
 
-// count counts an event of which only kind, code, id, connector, topic, reason and took are set. On the first occurrence, fill sets the
+// count counts an event of which only kind, code, id, connector, topic, reason, count and took are set. On the first occurrence, fill sets the
 // other fields.
 func (t *tallies) count(e event, fill func(*event)) {
-	h := maphash.String(t.seed, e.id) + maphash.String(t.seed, e.topic) + uint64(e.code)
+	h := maphash.String(t.seed, e.id) + maphash.String(t.seed, e.connector) + maphash.String(t.seed, e.topic) + uint64(e.code)
 	for try := range uint64(tallyProbes) {
 		at := &t.table[(h+try)%tallySlots]
 		old := at.Load()
 		if old == nil {
 			fresh := &tally{event: e}
 			fill(&fresh.event)
-			fresh.n.Store(1)
+			fresh.n.Store(max(e.count, 1))
 			fresh.longest.Store(int64(e.took))
 			if at.CompareAndSwap(nil, fresh) {
 				return
@@ -49,7 +49,7 @@ func (t *tallies) count(e event, fill func(*event)) {
 		}
 		if old != nil && old.id == e.id && old.topic == e.topic && old.kind == e.kind && old.code == e.code && old.reason == e.reason && old.connector == e.connector {
 			old.noteTime(e.took)
-			old.n.Add(1)
+			old.n.Add(max(e.count, 1))
 			return
 		}
 	}

@@ -1,4 +1,4 @@
-// Package explain tells an operator why a message does or does not reach a client, without publishing it.
+// Package explain tells an operator why a message does or does not reach a client or a connector, without publishing it.
 //
 // Each part of a message's path is explained by the node where it happens. The publisher's node explains the steps up
 // to routing, the receiver's node explains delivery, and the node that got the request combines them. Every decision
@@ -8,6 +8,7 @@ package explain
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -19,10 +20,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/events"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
+	"github.com/lacewing-mqtt/lacewing/internal/caller"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// Options configure an [Explainer]. All but Plugins and ClusterStatus are required.
+// Options configure an [Explainer]. Plugins and ClusterStatus are optional. Connectors and Stream are called only if there are any.
 type Options struct {
 	Node    string // name of this node
 	Engine  *engine.Engine
@@ -31,6 +33,10 @@ type Options struct {
 	Plugins *plugins.Set // provides the rules
 	// Row returns the API row of a client of this node, which has the rate at which its queue changes.
 	Row func(id string) (api.Client, bool)
+	// Connectors lists the bridges, sinks and web hooks of all nodes, as far as the caller may see them.
+	Connectors func(context.Context) (api.Connectors, error)
+	// Stream describes a stream.
+	Stream func(ctx context.Context, name string) (api.Stream, error)
 	// ClusterStatus returns the node's view of its cluster, or an error if it is in none.
 	ClusterStatus func() (nodeapi.ClusterStatus, error)
 }
@@ -48,6 +54,8 @@ func New(o Options, c *admin.Cluster) *Explainer {
 	askPublish.Answer(c.Queries, x.ownPublish)
 	askReceive.Answer(c.Queries, x.ownReceive)
 	askReach.Answer(c.Queries, x.ownReach)
+	askAdmits.Answer(c.Queries, x.ownAdmits)
+	askRoom.Answer(c.Queries, x.ownRoom)
 	return x
 }
 
@@ -56,6 +64,8 @@ const (
 	askPublish admin.Query[publishQuery, messagePath]    = "explain/publish"
 	askReceive admin.Query[probe, messagePath]           = "explain/receive"
 	askReach   admin.Query[probe, engine.Reach]          = "explain/reach"
+	askAdmits  admin.Query[listenerName, bool]           = "explain/admits"
+	askRoom    admin.Query[target, room]                 = "explain/room"
 )
 
 // clientPresence says whether a node has the publisher and the receiver.
@@ -64,86 +74,58 @@ type clientPresence struct {
 }
 
 // presence says whether a client has a session and a connection on a node.
-type presence struct{ Session, Connected bool }
+type presence struct {
+	Session, Connected bool
+	Username           *string `json:",omitempty"` // of the session; nil without one, and from release 0.13.0
+}
 
 func (x *Explainer) ownSeen(_ context.Context, q api.Question) (s clientPresence, _ error) {
 	look := func(id *string) (p presence) {
 		if id != nil {
 			var info engine.SessionInfo
 			info, p.Session = x.o.Engine.Session(*id)
-			p.Connected = info.Connected
+			if p.Connected = info.Connected; p.Session {
+				p.Username = &info.Username
+			}
 		}
 		return p
 	}
 	return clientPresence{look(q.Publisher), look(q.Receiver)}, nil
 }
 
-// Explain follows a message from its publisher to its receiver. Nothing is published.
-func (x *Explainer) Explain(ctx context.Context, q api.Question) (out api.Explanation, err error) {
-	switch {
-	case q.Publisher == nil && q.Receiver == nil:
-		return out, &admin.Error{Kind: admin.MissingParam, Message: "specify a publisher, a receiver or both"}
-	case !topic.ValidName(q.Topic):
-		return out, &admin.Error{Kind: admin.BadTopic, Message: "the topic must be a valid topic name without wildcards", Subject: q.Topic}
-	}
-	places, err := askSeen.Ask(ctx, x.cluster, "", q)
+// Explain follows a message from its publisher to its receivers. Nothing is published. Errors: BadTopic, BadParam, NodeDown.
+func (x *Explainer) Explain(ctx context.Context, question api.Question) (out api.Explanation, err error) {
+	q, err := x.readQuestion(ctx, question)
 	if err != nil {
 		return out, err
 	}
-	from, to := "", "" // node names
+	places, err := askSeen.Ask(ctx, x.cluster, "", q.Question)
+	if err != nil {
+		return out, err
+	}
+	at := location{silent: x.listSilentNodes(places)}
 	for _, p := range places {
-		if s := p.Value.Publisher; s.Connected || s.Session && from == "" {
-			from = p.Node
+		if s := p.Value.Publisher; s.Connected || s.Session && at.from == "" {
+			at.from, at.publisher = p.Node, s
 		}
-		if s := p.Value.Receiver; s.Connected || s.Session && to == "" {
-			to = p.Node
-		}
-	}
-	silent := x.listSilentNodes(places)
-	c := probe{Topic: q.Topic, QoS: packet.QoS(conv.Deref(q.Qos)), Retain: conv.Deref(q.Retain), Size: *cmp.Or(q.Size, new(1)), Receiver: conv.Deref(q.Receiver)}
-	w := messagePath{Sure: true, Message: c}
-	if q.Publisher != nil {
-		query, isFound := publishQuery{Question: q}, from != ""
-		if !isFound {
-			from = x.nodeOfLastLogin(ctx, *q.Publisher)
-		}
-		from = cmp.Or(from, to, x.o.Node)
-		if to != "" && to != from {
-			c.Peer = x.identity(to)
-		}
-		query.Message = c
-		if !isFound && silent != "" {
-			x.explainSilence(&w, *q.Publisher, silent)
-			return api.Explanation{Arrives: "unsure", Steps: w.Steps}, nil
-		}
-		if w, err = askPublish.AskOne(ctx, x.cluster, from, query); err != nil {
-			return out, err
-		}
-	} else {
-		from = cmp.Or(to, x.o.Node)
-		if x.explainHooks(&w, nil); !w.Ended {
-			x.explainRules(&w)
+		if s := p.Value.Receiver; s.Connected || s.Session && at.to == "" {
+			at.to = p.Node
 		}
 	}
-	recorded := !w.Ended && x.explainRecording(&w)
-	if !w.Ended { // other clients may get the message even if the receiver does not
-		if out.Receivers, err = x.countReceivers(ctx, w.Message, from); err != nil {
-			return out, err
-		}
-		if silent != "" && to == "" && (q.Receiver != nil || out.Receivers == 0) {
-			x.explainSilence(&w, c.Receiver, silent)
-		} else if err = x.explainArrival(ctx, &w, from, to); err != nil {
-			return out, err
-		}
+	w, err := x.explainDeparture(ctx, q, &at)
+	if err == nil && !w.Ended && !w.isCutOff {
+		err = x.explainReceivers(ctx, &w, q.Question, at, &out)
 	}
-	if q.Receiver == nil && !w.Ended && out.Receivers == 0 && !recorded && silent == "" {
-		w.step(x, api.StepStageRoutes, api.StepOutcomeEnds, "", "no subscriber can currently receive %s", w.Message.Topic)
+	if err != nil {
+		return out, err
 	}
-	w.Later = w.Later || q.Receiver == nil && out.Receivers == 0 && recorded
-	out.Steps = append([]api.Step{}, w.Steps...) // an empty client ID can leave none
+	if q.Question.Publisher == nil {
+		w.Unchecked = slices.Insert(w.Unchecked, 0, "the publisher's login and access rules")
+	}
+	out.Steps, out.Unchecked = w.Steps, w.Unchecked
 	switch {
 	case w.Ended:
-		out.Arrives = api.ExplanationArrives("no")
+		out.Arrives, out.Unchecked = api.ExplanationArrives("no"), nil
 	case !w.Sure:
 		out.Arrives = api.ExplanationArrives("unsure")
 	case w.Later:
@@ -151,7 +133,157 @@ func (x *Explainer) Explain(ctx context.Context, q api.Question) (out api.Explan
 	default:
 		out.Arrives = api.ExplanationArrives("yes")
 	}
+	if !caller.Of(ctx).Role.Allows(caller.Admin) {
+		hideDetails(out.Steps)
+	}
 	return out, nil
+}
+
+// hideDetails removes what can quote a statement, a template or a schema.
+func hideDetails(steps []api.Step) {
+	for i := range steps {
+		steps[i].Rows, steps[i].Condition, steps[i].Details = nil, "", nil
+	}
+}
+
+// location says where the clients of a question are.
+type location struct {
+	from, to  string // the names of the nodes with their sessions, or ""
+	publisher presence
+	silent    string // see listSilentNodes
+}
+
+// readQuestion checks a question, and takes the payload out of it, which only the publisher's node needs. A username stands for its latest client.
+func (x *Explainer) readQuestion(ctx context.Context, q api.Question) (out publishQuery, err error) {
+	if !topic.ValidName(q.Topic) {
+		return out, &admin.Error{Kind: admin.BadTopic, Message: "the topic must be a valid topic name without wildcards", Subject: q.Topic}
+	}
+	size := *cmp.Or(q.Size, new(1))
+	if out.HasPayload = q.Payload != nil; out.HasPayload {
+		if out.Payload = []byte(*q.Payload); q.Base64 {
+			if out.Payload, err = base64.StdEncoding.DecodeString(*q.Payload); err != nil {
+				return out, admin.Fail(admin.BadParam, "the payload is not valid base64")
+			}
+		}
+		size = len(out.Payload)
+	}
+	q.Payload, q.Publisher, q.Receiver = nil, conv.NonZero(conv.Deref(q.Publisher)), conv.NonZero(conv.Deref(q.Receiver))
+	if out.IsAnyClient = q.Publisher == nil && conv.Deref(q.Username) != ""; out.IsAnyClient {
+		q.Publisher = new(cmp.Or(x.latestClientOf(ctx, *q.Username), unnamedClient))
+	}
+	out.Question = q
+	out.Message = probe{Topic: q.Topic, QoS: packet.QoS(conv.Deref(q.Qos)), Retain: conv.Deref(q.Retain), Size: size, Receiver: conv.Deref(q.Receiver)}
+	return out, nil
+}
+
+// explainDeparture explains the steps up to routing, and sets at.from to the node that would route the message.
+func (x *Explainer) explainDeparture(ctx context.Context, q publishQuery, at *location) (messagePath, error) {
+	w := q.newPath()
+	if q.Question.Publisher == nil {
+		at.from = cmp.Or(at.to, x.o.Node)
+		if x.explainSize(&w); !w.Ended {
+			x.explainHooks(&w, nil)
+		}
+		if !w.Ended {
+			x.explainAcceptance(ctx, &w)
+		}
+		return w, nil
+	}
+	id := *q.Question.Publisher
+	if at.from == "" && at.silent != "" {
+		x.explainSilence(&w, id, at.silent)
+		w.isCutOff = true
+		return w, nil
+	}
+	if !at.publisher.Connected {
+		who := loginName{id: id, username: cmp.Or(q.Question.Username, at.publisher.Username)}
+		if q.IsAnyClient {
+			who.id = ""
+		}
+		if x.explainRefusedLogins(ctx, &w, who, api.StepOutcomeEnds) {
+			return w, nil
+		}
+	}
+	if at.from == "" {
+		at.from = cmp.Or(x.nodeOfLastLogin(ctx, id), at.to, x.o.Node)
+	}
+	if at.to != "" && at.to != at.from {
+		q.Message.Peer = x.identity(at.to)
+	}
+	notes := w.Steps
+	w, err := askPublish.AskOne(ctx, x.cluster, at.from, q)
+	w.Steps = append(notes, w.Steps...)
+	if err == nil && !w.Ended && !w.HasTargets {
+		w.skip(x, api.StepStageRules, "", "the login, the payload and the connectors", "node %s runs an older release, which checks fewer steps", at.from)
+		w.HasUnknownRoutes = true
+	}
+	return w, err
+}
+
+// explainReceivers continues the explanation of an accepted message. Other clients and connectors may get it even if the receiver does not.
+func (x *Explainer) explainReceivers(ctx context.Context, w *messagePath, q api.Question, at location, out *api.Explanation) (err error) {
+	if w.Reach.Refused && q.Receiver == nil {
+		x.explainRefusedByQueue(w)
+		return nil
+	}
+	if out.Receivers, err = x.countReceivers(ctx, w.Message, at.from); err != nil {
+		return err
+	}
+	publisherNode := at.from
+	if q.Publisher == nil {
+		publisherNode = ""
+	}
+	if out.Connectors, err = x.explainConnectors(ctx, w, publisherNode, q.Receiver == nil); err != nil {
+		return err
+	}
+	switch {
+	case q.Receiver == nil:
+		return x.explainAudience(ctx, w, at, out)
+	case at.to == "" && at.silent != "":
+		x.explainSilence(w, *q.Receiver, at.silent)
+	default:
+		err = x.explainArrival(ctx, w, at.from, at.to)
+	}
+	if w.Reach.Refused && !w.Ended {
+		x.explainRefusedByQueue(w)
+	}
+	return err
+}
+
+func (x *Explainer) explainRefusedByQueue(w *messagePath) {
+	w.step(x, api.StepStageQueue, api.StepOutcomeEnds, "", "the queue of a subscriber is full and refuses messages, so the message is rejected for all receivers").Advice =
+		new("find the longest queues: lacewing ctl top")
+}
+
+// explainAudience ends an explanation that has no receiver with whether anybody gets the message.
+func (x *Explainer) explainAudience(ctx context.Context, w *messagePath, at location, out *api.Explanation) error {
+	clients := out.Receivers
+	for _, c := range w.Republished {
+		n, err := x.countReceivers(ctx, c, at.from)
+		if err != nil {
+			return err
+		}
+		clients += n
+	}
+	if n := clients - out.Receivers; n > 0 {
+		w.step(x, api.StepStageRoutes, api.StepOutcomePasses, "", "the republished messages reach %s", countOf(n, "subscriber"))
+	}
+	for _, what := range w.UncheckedOfRules {
+		w.Sure, w.Unchecked = false, addOnce(w.Unchecked, what)
+	}
+	reachesConnector := slices.ContainsFunc(out.Connectors, func(c api.ConnectorReceiver) bool { return c.Arrives != api.ConnectorMisses })
+	switch name := w.Message.Topic; {
+	case clients > 0:
+	case at.silent != "":
+		x.explainSilence(w, "", at.silent)
+	case reachesConnector, w.HasUnknownRoutes:
+	case len(w.Targets)+len(w.Republished) > 0:
+		w.step(x, api.StepStageRoutes, api.StepOutcomeEnds, "", "no subscriber can currently receive %s, and no connector gets the message", name)
+	default:
+		s := w.step(x, api.StepStageRoutes, api.StepOutcomeEnds, "", "no subscriber can currently receive %s, and no connector gets the topic", name)
+		s.Details, s.Advice = x.listSimilarFilters(name), new("check the spelling of the topic, in which letter case and slashes are significant")
+	}
+	return nil
 }
 
 // listSilentNodes names the nodes that may have sessions and have not answered, or returns "".
@@ -181,19 +313,8 @@ func (x *Explainer) explainSilence(w *messagePath, id, silent string) {
 	if id == "" {
 		who = "a subscriber"
 	}
-	w.step(x, api.StepStageSession, api.StepOutcomeUnsure, id, "%s may be on a node that does not answer: %s", who, silent).Advice =
+	w.skip(x, api.StepStageSession, id, "the sessions on "+silent, "%s may be on a node that does not answer: %s", who, silent).Advice =
 		new("check the state of the nodes: lacewing ctl cluster status")
-}
-
-// explainRecording reports whether a stream records the message, and adds a step if so.
-func (x *Explainer) explainRecording(w *messagePath) bool {
-	name, recorded := x.o.Engine.Streams().Covering(w.Message.Topic)
-	if recorded && !x.o.Engine.Streams().AllowsReplay(name) {
-		w.step(x, api.StepStageRoutes, api.StepOutcomeNote, "", "stream %s records the message, but its replay is turned off", name)
-	} else if recorded {
-		w.step(x, api.StepStageRoutes, api.StepOutcomeNote, "", "stream %s records the message, so clients can read it through a $replay/ subscription", name)
-	}
-	return recorded
 }
 
 func (x *Explainer) identity(node string) string {
@@ -207,7 +328,7 @@ func (x *Explainer) identity(node string) string {
 
 // countReceivers counts the clients on all nodes that would get the message if it were published on node from.
 func (x *Explainer) countReceivers(ctx context.Context, c probe, from string) (n int, err error) {
-	c.Receiver, c.Peer = "", ""
+	c.Receiver, c.Peer, c.IsCount = "", "", true
 	r, err := askReach.AskOne(ctx, x.cluster, from, c)
 	if err != nil {
 		return 0, err
@@ -229,7 +350,11 @@ func (x *Explainer) countReceivers(ctx context.Context, c probe, from string) (n
 
 func (x *Explainer) ownReach(_ context.Context, c probe) (engine.Reach, error) {
 	msg := c.message(x.o.Engine)
-	return x.o.Engine.Foresee(&msg, c.Size, c.Crossed, c.Receiver, c.Peer), nil
+	r := x.o.Engine.Foresee(&msg, c.Size, c.Crossed, c.Receiver, c.Peer)
+	if !c.IsCount {
+		r.Clients += len(r.Outboxes)
+	}
+	return r, nil
 }
 
 // explainArrival continues the explanation after the publisher's node has accepted the message.
@@ -252,8 +377,11 @@ func (x *Explainer) explainArrival(ctx context.Context, w *messagePath, from, to
 	}
 	w.Steps = append(w.Steps, remote.Steps...)
 	w.Ended, w.Sure, w.Later = w.Ended || remote.Ended, w.Sure && remote.Sure, w.Later || remote.Later
+	for _, what := range remote.Unchecked {
+		w.Unchecked = addOnce(w.Unchecked, what)
+	}
 	if remote.Offline && !w.Ended {
-		x.explainRefusedLogins(ctx, w, api.StepOutcomeUnsure)
+		x.explainRefusedLogins(ctx, w, loginName{id: c.Receiver}, api.StepOutcomeUnsure)
 	}
 	return nil
 }

@@ -23,6 +23,22 @@ type messagePath struct {
 
 	Message probe
 	Reach   engine.Reach
+
+	Unchecked []string // what the result still depends on
+	// UncheckedOfRules is what the results of the rules depend on. It does not matter to a subscriber of the message itself.
+	UncheckedOfRules []string
+	Targets          []target
+	HasTargets       bool    // the node has looked for them, which release 0.13.0 does not
+	Republished      []probe // what rules publish because of the message
+	HasUnknownRoutes bool    // the message may reach other receivers than those that were found
+
+	// These fields stay on the publisher's node.
+	payload        []byte
+	hasPayload     bool
+	isConnected    bool               // the publisher is
+	publisher      *engine.ClientInfo // nil if there is none
+	rulesExplained int
+	isCutOff       bool // the publisher may be on a node that does not answer
 }
 
 // probe is the hypothetical message, as it is passed between nodes.
@@ -35,6 +51,8 @@ type probe struct {
 	Crossed  bool   // the message was forwarded by another node
 	Receiver string // receiver's client ID, or ""
 	Peer     string // ID of the receiver's node, or "" for the queried node
+	// IsCount asks for the number of clients. Without it, that number includes the bridges, as a caller of release 0.13.0 expects.
+	IsCount bool `json:",omitempty"`
 }
 
 // message returns the probe as it would be published now.
@@ -58,15 +76,36 @@ func (w *messagePath) step(x *Explainer, stage api.StepStage, outcome api.StepOu
 	return &w.Steps[len(w.Steps)-1]
 }
 
+// skip appends a step that could not be checked. unchecked names what it depends on.
+func (w *messagePath) skip(x *Explainer, stage api.StepStage, client, unchecked, format string, args ...any) *api.Step {
+	w.Unchecked = addOnce(w.Unchecked, unchecked)
+	return w.step(x, stage, api.StepOutcomeUnsure, client, format, args...)
+}
+
+func addOnce(list []string, s string) []string {
+	if slices.Contains(list, s) {
+		return list
+	}
+	return append(list, s)
+}
+
+// countOf returns a number with a noun that has a regular plural.
+func countOf(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
 func sprintfPtr(format string, args ...any) *string {
 	s := fmt.Sprintf(format, args...)
 	return &s
 }
 
-// summarize returns the step that ends the path or makes it unsure, or else the topic on which the message is published.
+// summarize returns the step that ends the path or makes it unsure after the login, or else the topic on which the message is published.
 func (w *messagePath) summarize() string {
 	for _, s := range slices.Backward(w.Steps) {
-		if s.Outcome == api.StepOutcomeEnds || s.Outcome == api.StepOutcomeUnsure {
+		if s.Outcome == api.StepOutcomeEnds || s.Outcome == api.StepOutcomeUnsure && s.Stage != api.StepStageLogin {
 			return s.Message
 		}
 	}

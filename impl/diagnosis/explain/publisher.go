@@ -4,54 +4,70 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/internal/authenticator"
 )
 
 // publishQuery is the query to the publisher's node.
 type publishQuery struct {
 	Question api.Question
 	Message  probe
+	// IsAnyClient says that only a username was given. The publisher is then the user's latest client, or unnamedClient.
+	IsAnyClient bool
+	Payload     []byte
+	HasPayload  bool
 }
 
-// explainPublish explains the steps up to routing for one login of the publisher.
-func (x *Explainer) explainPublish(ctx context.Context, msg probe, predictor *engine.Predictor, isLogin bool) (w messagePath) {
-	w = messagePath{Sure: true, Message: msg}
+func (q publishQuery) newPath() messagePath {
+	return messagePath{Steps: []api.Step{}, Sure: true, Message: q.Message, payload: q.Payload, hasPayload: q.HasPayload}
+}
+
+// explainPublish explains the steps from the limits to the publish hooks, for one login of the publisher.
+func (x *Explainer) explainPublish(w *messagePath, predictor *engine.Predictor) {
 	c, _ := predictor.Client()
 	e, id := x.o.Engine, c.ClientID
 	if delay := topic.DelayLen(w.Message.Topic); c.Tenant != "" { // accept the stored name, as other commands do
 		w.Message.Topic = w.Message.Topic[:delay] + strings.TrimPrefix(w.Message.Topic[delay:], c.Mountpoint)
 	}
-	x.explainLogin(ctx, &w, &c, isLogin)
-	if w.Ended {
-		return w
-	}
 	z, _ := e.Zone(c.Zone)
-	x.explainLimits(&w, &c, &z)
-	if w.Ended {
-		return w
+	if x.explainLimits(w, &c, &z); w.Ended {
+		return
 	}
-	w.Message.From = id
+	w.Message.From, w.publisher = id, &c
 	w.Message.Topic = e.MountTopic(c.Mountpoint, w.Message.Topic)
 	if c.Mountpoint != "" {
 		w.step(x, api.StepStageRewrite, api.StepOutcomeNote, id, "the client's mountpoint is %s, so the topic becomes %s", c.Mountpoint, w.Message.Topic)
 	}
-	x.explainPublishRules(&w, predictor, w.Message.Topic)
-	if w.Ended {
-		return w
+	x.explainSimilarTopics(w, predictor)
+	if x.explainPublishRules(w, predictor, w.Message.Topic); !w.Ended {
+		x.explainHooks(w, predictor)
 	}
-	x.explainHooks(&w, predictor)
-	if w.Ended {
-		return w
+}
+
+// fullMessage returns the message with its publisher, and with its payload if that is known.
+func (w *messagePath) fullMessage(e *engine.Engine) *engine.Message {
+	m := w.Message.message(e)
+	if m.Payload, m.Inside = w.payload, w.publisher == nil; !m.Inside {
+		m.Username, m.HasUsername = w.publisher.Username, w.publisher.HasUsername
+	}
+	return &m
+}
+
+// explainAcceptance explains the steps between the publish hooks and routing, and finds the connectors that the message enters.
+func (x *Explainer) explainAcceptance(ctx context.Context, w *messagePath) {
+	e, id, m := x.o.Engine, w.Message.From, w.fullMessage(x.o.Engine)
+	if x.explainValidations(w, m); w.Ended {
+		return
 	}
 	w.Reach, _ = x.ownReach(ctx, w.Message)
+	if w.Reach.MemoryShort {
+		w.skip(x, api.StepStageQueue, "", "the memory limit", "the node is near its memory limit, where it may reject or drop the message").Advice =
+			new("find the largest space holders: lacewing ctl top")
+	}
 	switch {
 	case w.Reach.StoreFault:
 		_, fault := e.StoreStats()
@@ -77,53 +93,33 @@ func (x *Explainer) explainPublish(ctx context.Context, msg probe, predictor *en
 		w.step(x, api.StepStageRetain, api.StepOutcomeNote, "", "the message is not retained, because the retainer plugin is not loaded")
 	}
 	if !w.Ended {
-		x.explainRules(&w)
+		w.HasTargets = true
+		x.findTargets(w, w.Message, w.Reach)
+		x.explainRules(ctx, w, m, nil)
 	}
-	return w
 }
 
 const quorumAdvice = "start the nodes that are down, or repair the network between them: lacewing ctl cluster status"
 
-// explainLogin explains whether the publisher is connected, or could connect.
-func (x *Explainer) explainLogin(ctx context.Context, w *messagePath, c *engine.ClientInfo, isLogin bool) {
-	e, id := x.o.Engine, c.ClientID
-	if now, connected := e.Client(id); connected {
-		w.step(x, api.StepStageLogin, api.StepOutcomePasses, id, "the client has been connected since %s", now.ConnectedAt.UTC().Format(timeLayout))
-		return
-	}
-	if z, _ := e.Zone(c.Zone); z.EnableBan && e.Banned(id, c.Username, c.Peer.Addr()) {
-		w.step(x, api.StepStageLogin, api.StepOutcomeEnds, id, "the client is not connected and is banned").Advice = new("list the bans with: lacewing ctl banned list")
-		return
-	}
-	const what = "the client is not connected; the following steps apply once it connects"
-	if isLogin {
-		who := "without a username"
-		if c.HasUsername {
-			who = fmt.Sprintf("as user %q", c.Username)
+// explainSize checks the size of a message without a publisher against the zones of the listeners. It adds no step if all of them allow it.
+func (x *Explainer) explainSize(w *messagePath) {
+	var zones, rejecting []string
+	rule := ""
+	for _, l := range x.o.Engine.Listeners() {
+		z, _ := x.o.Engine.Zone(l.Zone)
+		zones = addOnce(zones, l.Zone)
+		key := map[packet.ReasonCode]string{packet.PacketTooLarge: "max_packet_size", packet.ImplementationSpecificError: "max_payload_size"}[z.ForeseePublish(w.Message.Topic, min(w.Message.QoS, z.MaxQoS), false, w.Message.Size)]
+		if key != "" {
+			rejecting, rule = addOnce(rejecting, l.Zone), cmp.Or(rule, "zone."+l.Zone+"."+key)
 		}
-		if c.Peer.Addr().IsValid() {
-			who += " from " + c.Peer.Addr().Unmap().String()
-		}
-		w.step(x, api.StepStageLogin, api.StepOutcomeNote, id, "%s as it last did, %s, in zone %s", what, who, c.Zone)
-		return
 	}
-	isExternal := func(w engine.AuthWait) bool { return !authenticator.IsBuiltIn(w.Name) }
-	if slices.ContainsFunc(e.AuthWaits(), isExternal) { // an external service might count the attempt as a failed login
-		w.step(x, api.StepStageLogin, api.StepOutcomeUnsure, id, what).Advice = new("test its login with: lacewing ctl auth test")
-		return
+	switch len(rejecting) {
+	case 0:
+	case len(zones):
+		w.step(x, api.StepStageLimits, api.StepOutcomeEnds, "", "no client may publish a payload of %d bytes", w.Message.Size).Rule = &rule
+	default:
+		w.skip(x, api.StepStageLimits, "", "the publisher's zone", "a payload of %d bytes is too large in these zones: %s", w.Message.Size, joinFew(rejecting)).Rule = &rule
 	}
-	d, steps := e.ExplainLogin(ctx, &engine.ConnectRequest{ClientID: id, Username: c.Username, HasUsername: c.HasUsername, Peer: c.Peer, Zone: c.Zone, CleanStart: true})
-	if d.Result == engine.Allow {
-		w.step(x, api.StepStageLogin, api.StepOutcomeNote, id, what)
-		return
-	}
-	if z, _ := e.Zone(c.Zone); z.Newcomers == engine.LocalNewcomers && !e.HasLogins() && !c.Peer.IsValid() {
-		s := w.step(x, api.StepStageLogin, api.StepOutcomeNote, id, "%s; %s", what, d.Why)
-		s.Rule, s.Advice = new("mqtt.allow_anonymous"), new("for a device on another machine, run: lacewing ctl users add NAME")
-		return
-	}
-	s := w.step(x, api.StepStageLogin, api.StepOutcomeUnsure, id, "%s; a login without a password is rejected: %s", what, cmp.Or(x.o.Config().Hide(d.Why), "the authenticator gave no reason"))
-	s.Rule, s.Advice = new(cmp.Or(steps[len(steps)-1].Name, "mqtt.allow_anonymous")), new("test the login with its password: lacewing ctl auth test")
 }
 
 // explainLimits explains whether the message is within the limits of the publisher's zone.
@@ -148,6 +144,8 @@ func (x *Explainer) explainLimits(w *messagePath, c *engine.ClientInfo, z *engin
 		say("max_topic_levels", "the topic has %d levels and %d bytes, which exceeds the zone's limit", topic.Levels(msg.Topic), len(msg.Topic))
 	case packet.PacketTooLarge:
 		say("max_packet_size", "the packet is larger than %d bytes, so the client is disconnected", z.MaxPacketSize)
+	case packet.ImplementationSpecificError:
+		say("max_payload_size", "the payload is larger than %d bytes, so the message is rejected", z.MaxPayloadSize)
 	default:
 		say("", "the zone rejects the message: %v", code)
 	}
@@ -174,7 +172,7 @@ func (x *Explainer) explainPublishRules(w *messagePath, p *engine.Predictor, nam
 		s := say(api.StepOutcomeEnds, "the client may not publish to %s", name)
 		s.Rule, s.Advice = ruleOf(out.Steps), adviceFor(out.Steps, "change the rule; a change in an external backend reaches a connected client within acl_cache_ttl")
 	default:
-		s := say(api.StepOutcomeUnsure, "whether the client may publish to %s depends on %s", name, out.Missing)
+		s := w.skip(x, api.StepStagePublishRules, c.ClientID, out.Missing, "whether the client may publish to %s depends on %s", name, out.Missing)
 		s.Advice = new(testLoginAdvice)
 		if len(out.Steps) > 0 && out.Steps[len(out.Steps)-1].Verdict == engine.Deny {
 			s.Message, s.Rule = s.Message+"; with what is known, the rules deny it", ruleOf(out.Steps)
@@ -184,15 +182,11 @@ func (x *Explainer) explainPublishRules(w *messagePath, p *engine.Predictor, nam
 
 // explainHooks explains what the plugins' publish hooks do with the message. p is nil if it has no publisher.
 func (x *Explainer) explainHooks(w *messagePath, p *engine.Predictor) {
-	msg := w.Message.message(x.o.Engine)
-	if msg.Inside = p == nil; p != nil {
-		c, _ := p.Client()
-		msg.Username, msg.HasUsername = c.Username, c.HasUsername
-	}
-	for _, h := range x.o.Engine.ForeseeHooks(&msg) {
+	for _, h := range x.o.Engine.ForeseeHooks(w.fullMessage(x.o.Engine)) {
 		switch {
 		case h.Unknown:
-			w.step(x, api.StepStageRewrite, api.StepOutcomeUnsure, "", "%s processes the message and may change or reject it", h.Name).Rule = &h.Name
+			w.skip(x, api.StepStageRewrite, "", "what "+h.Name+" does", "%s processes the message and may change or reject it", h.Name).Rule = &h.Name
+			w.HasUnknownRoutes = true
 			continue
 		case h.Code.Failed():
 			w.step(x, api.StepStageRewrite, api.StepOutcomeEnds, w.Message.From, "%s rejects the message: %s", h.Name, cmp.Or(h.Why, h.Code.String())).Rule = &h.Name

@@ -88,7 +88,7 @@ func (x *Explainer) explainReturn(w *messagePath) {
 		s := w.step(x, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the access rules now deny the client this topic, so the message is not delivered when the client returns")
 		s.Rule, s.Advice = ruleOf(out.Steps), adviceFor(out.Steps, "to have the queued messages delivered, change the rule before the client returns")
 	case engine.Ignore:
-		w.step(x, api.StepStageReceiveRules, api.StepOutcomeUnsure, id, "whether the client may receive the message when it returns depends on %s", out.Missing).Advice = new(testLoginAdvice)
+		w.skip(x, api.StepStageReceiveRules, id, out.Missing, "whether the client may receive the message when it returns depends on %s", out.Missing).Advice = new(testLoginAdvice)
 	}
 }
 
@@ -136,9 +136,9 @@ func (x *Explainer) explainUnmatched(ctx context.Context, w *messagePath, subs [
 	var names []string
 	for _, u := range subs {
 		names = append(names, u.Name())
-		if plain := func(s string) string { return strings.ToLower(strings.Trim(s, "/")) }; topic.Match(plain(u.Filter), plain(name)) {
+		if almostMatches(u.Filter, name) {
 			w.step(x, api.StepStageRoutes, api.StepOutcomeEnds, id, "none of the client's subscriptions matches %s", name).Advice =
-				sprintfPtr("%s almost matches: letter case and slashes are significant", u.Name())
+				sprintfPtr("%s almost matches: check the spelling, in which letter case and slashes are significant", u.Name())
 			return
 		}
 	}
@@ -249,9 +249,9 @@ func (x *Explainer) explainDelivery(w *messagePath, s engine.SessionInfo) {
 		say(api.StepStageQueue, api.StepOutcomeEnds, "the queue is full (%d messages), and mqueue_when_full is refuse: the message is rejected for all subscribers", r.Waiting).Advice =
 			x.fullQueueAdvice(id)
 	case engine.FateWithheld:
-		step := say(api.StepStageReceiveRules, api.StepOutcomeEnds, "the message is withheld, because an access rule denies the client its topic")
+		step := say(api.StepStageReceiveRules, api.StepOutcomeEnds, "the message is withheld, because the access rules deny the client its topic")
 		step.Rule = new(x.o.Engine.WithholdingRule(id, w.Message.Topic))
-		step.Advice = new("if the client may read the topic, allow it above that rule")
+		step.Advice = new("if the client may read the topic, add a rule that allows it, and make sure that no deny rule takes precedence")
 	case engine.FateNoLocal:
 		say(api.StepStageSession, api.StepOutcomeEnds, "the client does not receive its own messages: its subscription has No Local set, or its zone sets ignore_loop_deliver")
 	case engine.FateOffline:

@@ -9,9 +9,10 @@ export default async function ({ page, main, region, step, go, button, field, ro
 	await step('a drained node has a notice', async () => {
 		await go('nodes')
 		await button('Drain', row('n3@')).click()
+		await see('until you resume or restart it', dialog)
 		await answer('Drain')
 		await go('overview')
-		await see('until the drain is stopped: n3@127.0.0.1')
+		await see('until they are resumed or restarted: n3@127.0.0.1')
 		await go('listeners')
 		await row('mqtt:tcp external').getByText('Node refuses clients').last().waitFor()
 	})

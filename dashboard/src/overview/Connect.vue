@@ -22,7 +22,7 @@ const addresses = computed(() =>
 		const { host: bound, port, wildcard, local } = parseAddress(address)
 		const host = wildcard ? location.hostname : bound
 		const anonymous = open || (no_plugin && ['localhost', '127.0.0.1', '[::1]'].includes(host))
-		return { scheme, host, port, local, anonymous, url: `${scheme}://${host}:${port}${path}` }
+		return { scheme, host, port, local, anonymous, url: `${scheme}://${host}:${port}${path === '*' ? '/' : path}` } // * accepts any path
 	}),
 )
 const options = computed(() => {

@@ -1,8 +1,8 @@
 // The production checklist, which the nodes work out.
 import { computed, ref } from 'vue'
-import { lacewing, unwrap, type Schemas } from '../api'
+import { lacewing, trial, unwrap, warningsOf, type Schemas } from '../api'
 import { cluster, openEndpoints } from '../cluster'
-import { ask } from '../feedback'
+import { ask, showWarnings } from '../feedback'
 import { can } from '../login'
 import { poll } from '../poll'
 import { to, type ViewName } from '../route'
@@ -19,10 +19,12 @@ export const requireLogin = () =>
 		text: t.start.require_means,
 		action: t.start.actions.anonymous,
 		async run() {
-			const turnOff = (key: string) => unwrap(lacewing.PATCH('/overrides', { body: { set: { [key]: 'false' } } }))
-			await turnOff('mqtt.allow_anonymous')
+			const first = trial.PATCH('/overrides', { body: { set: { 'mqtt.allow_anonymous': 'false' } } })
+			await unwrap(first)
 			await cluster().setup.refresh()
-			for (const zone of new Set(openEndpoints()?.map((e) => e.zone))) await turnOff(`zone.${zone}.allow_anonymous`) // these have their own setting
+			const keys = [...new Set(openEndpoints()?.map((e) => `zone.${e.zone}.allow_anonymous`))] // these zones have their own setting
+			for (const key of keys) await unwrap(lacewing.PATCH('/overrides', { body: { set: { [key]: 'false' } } }))
+			showWarnings(warningsOf((await first).response).filter((text) => !keys.some((key) => text.toLowerCase().includes(key.toLowerCase())))) // those no longer take precedence
 			await cluster().setup.refresh()
 			return t.start.required
 		},

@@ -13,10 +13,10 @@ import Table, { type Column } from '../ui/Table.vue'
 
 type Event = Schemas['Event']
 type Row = Event & { key: string; topics: Set<string>; clients: Set<string> }
-const props = defineProps<{ client?: string; username?: string; kind?: Schemas['EventKind']; before?: string; /** Rows shown at first. */ size: number }>()
+const props = defineProps<{ client?: string; username?: string; connector?: string; topic?: string; kind?: Schemas['EventKind']; before?: string; /** Rows shown at first. */ size: number }>()
 
 const fetched = 300 // events per request; they may collapse into far fewer rows
-const load = (before?: string, signal?: AbortSignal) => unwrap(lacewing.GET('/events', { params: { query: { client_id: props.client, username: props.username, kind: props.kind, before, limit: fetched } }, signal }))
+const load = (before?: string, signal?: AbortSignal) => unwrap(lacewing.GET('/events', { params: { query: { client_id: props.client, username: props.username, connector: props.connector, topic: props.topic, kind: props.kind, before, limit: fetched } }, signal }))
 const { data, error, refresh } = poll((signal) => load(props.before, signal))
 defineExpose({ refresh })
 
@@ -59,7 +59,7 @@ const reasonOf = (row: Row) => [row.by && t.events.by[row.by], row.kind === 'ref
 const all: Column<Row>[] = [
 	{ id: 'at', head: t.events.at, text: (e) => moment(e.at), from: 'm' },
 	{ id: 'kind', head: t.events.what },
-	{ id: 'client_id', head: t.clients.client, wraps: true },
+	{ id: 'client_id', head: t.events.who, wraps: true },
 	{ id: 'why', head: t.events.why, wraps: true, from: props.client === undefined ? 'm' : undefined },
 	{ id: 'address', head: t.clients.address, text: (e) => e.address ?? '–', from: 'l' },
 	{ id: 'node', head: t.clients.node, text: (e) => e.node, from: 'l' },
@@ -74,7 +74,7 @@ const columns = all.filter(({ id }) => props.client === undefined || (id !== 'cl
 			<time class="on-phone quiet small" :datetime="row.at">{{ moment(row.at) }}</time>
 		</template>
 		<template #client_id="{ row }">
-			<Name v-if="row.connector" :text="row.connector" />
+			<a v-if="row.connector" :href="to('events', '', { connector: row.connector })"><Name :text="row.connector" /></a>
 			<a v-else :href="to('client', row.client_id)"><Name :text="row.client_id" /></a>
 			<span v-if="row.clients.size > 1" class="quiet spaced">{{ t.events.others(count(row.clients.size - 1)) }}</span>
 			<span class="on-phone quiet small"><Name v-if="row.topic" :text="row.topic" /> {{ reasonOf(row) }}</span>

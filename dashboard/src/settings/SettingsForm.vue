@@ -7,6 +7,7 @@ import { sentence } from '../format'
 import { t } from '../texts'
 import Field from '../ui/Field.vue'
 import Icon from '../ui/Icon.vue'
+import Key from '../ui/Key.vue'
 import Notice from '../ui/Notice.vue'
 import { normalize } from '../units'
 import { commonPrefix, fill, isTemplate, labelOf, matches, type Entry, type Values } from './entries'
@@ -133,7 +134,7 @@ const askForKey = () =>
 					beside
 					@update:model-value="set(row.key, $event)"
 				>
-					<template #label><code class="quiet">{{ row.key }}</code></template>
+					<template #label><code class="quiet"><Key :text="row.key" /></code></template>
 					<p v-if="!disabled && (row.added || (row.key in values && !row.required && normalize(row.type, values[row.key]!) !== row.default))">
 						<button type="button" class="plain small" @click="unset(row.key)">{{ row.added ? t.common.remove : t.settings.to_default }}</button>
 					</p>

@@ -43,6 +43,9 @@ useDraft(() => edited.value, [])
 const restart = () => ([base.value, draft.value] = [data.value, data.value!.text])
 watch(data, (now) => !edited.value && now!.version !== base.value?.version && restart())
 
+/** The ACL file of mosquitto from which the rules are generated, if there is one. */
+const original = computed(() => data.value?.nodes.find((n) => n.translated_from)?.translated_from)
+
 const check = useTask()
 const result = shallowRef<Schemas['AccessDryRun']>()
 const errorLine = computed(() => Number(/line (\d+)/i.exec(check.error.value)?.[1]) || undefined)
@@ -105,7 +108,7 @@ const history: Column<Version>[] = [
 ]
 const nodes: Column<Schemas['NodeAccessRules']>[] = [
 	{ id: 'node', head: t.clients.node, name: (n) => n.node },
-	{ id: 'source', head: t.settings.origin, text: (n) => n.file ?? a.sources[n.source], wraps: true },
+	{ id: 'source', head: t.settings.origin, text: (n) => n.translated_from ?? n.file ?? a.sources[n.source], wraps: true },
 	{ id: 'rules', head: a.rules, text: (n) => count(n.rules), numeric: true },
 ]
 const examples = ['{allow, all, pubsub, ["devices/%u/#"]}.', '{allow, {user, "backend"}, subscribe, ["devices/#"]}.', '{allow, {ipaddr, "10.0.0.0/8"}, publish, ["plant/#"]}.', '{deny, all}.']
@@ -133,7 +136,8 @@ const examples = ['{allow, all, pubsub, ["devices/%u/#"]}.', '{allow, {user, "ba
 		<Card v-else-if="!data || !base" flush><Empty :text="t.common.loading" /></Card>
 		<div v-else class="split reverse">
 			<div class="stack">
-				<Notice v-if="data.source !== 'cluster'">{{ data.source === 'file' ? a.from_file : a.built_in }}</Notice>
+				<Notice v-if="original">{{ a.translated(plain(original)) }}</Notice>
+				<Notice v-else-if="data.source !== 'cluster'">{{ data.source === 'file' ? a.from_file : a.built_in }}</Notice>
 				<Notice v-if="edited && data.version !== base.version" tone="warning">{{ a.outdated(data.version) }}</Notice>
 				<Card>
 					<Editor v-model="draft" language="acl" :label="t.menu.acl" :readonly="!can('operator')" :error-line="errorLine" @submit="can('operator') && tryDraft()" />
@@ -155,7 +159,7 @@ const examples = ['{allow, all, pubsub, ["devices/%u/#"]}.', '{allow, {user, "ba
 				<Card :title="a.in_effect" flush>
 					<template v-if="can('admin')" #actions>
 						<button v-if="data.source === 'cluster'" type="button" class="plain" @click="rollBack(0)">{{ a.use_files }}</button>
-						<button v-else-if="data.source === 'file' && data.nodes.length === 1" type="button" class="plain" @click="reload">{{ t.access.reload }}</button>
+						<button v-else-if="data.source === 'file' && !original && data.nodes.length === 1" type="button" class="plain" @click="reload">{{ t.access.reload }}</button>
 					</template>
 					<Table :label="a.in_effect" :columns="nodes" :rows="data.nodes" :by="(n) => n.node" />
 				</Card>

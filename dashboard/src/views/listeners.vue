@@ -74,13 +74,14 @@ function withNodeState(use: Use): Use {
 	return use.state === 'running' && refuses && !use.protocol.startsWith('http') ? { ...use, state: 'refusing' } : use
 }
 
+const consoleListener = 'mqtt:ws console' // the only MQTT listener that cannot be stopped, and so has no name in the API
 const only = parameter('node', '')
 const rows = computed(() => {
 	if (!data.value) return undefined
 	const compare = (a: Use, b: Use) => states[a.state].order - states[b.state].order || a.node.localeCompare(b.node)
 	const byName = new Map<string, Use[]>()
 	for (const use of data.value.map(withNodeState).concat(turnedOff.value).filter(({ node }) => !only.value || node === only.value).sort(compare)) {
-		const name = use.name ?? use.protocol
+		const name = use.name ?? (use.protocol === 'mqtt:ws' ? consoleListener : use.protocol)
 		byName.set(name, [...(byName.get(name) ?? []), use])
 	}
 	return [...byName].map(([name, uses]): Row => ({ name, uses }))
@@ -142,6 +143,7 @@ const columns: Column<Row>[] = [
 			<Table :label="t.menu.listeners" :columns="columns" :rows="rows" :by="(r) => r.name">
 				<template #protocol="{ row }">
 					{{ row.name }}
+					<p v-if="row.name === consoleListener" class="quiet small">{{ l.of_console }}</p>
 					<div class="quiet small listener-details">
 						<p>{{ addressesOf(row).join(', ') }}</p>
 						<p v-for="{ text, tone, nodes } in statesOf(row)" :key="text"><Badge :tone="tone">{{ text }}</Badge> {{ nodes }}</p>

@@ -5,7 +5,7 @@ import { withPending } from '../actions'
 import { lacewing, unwrap } from '../api'
 import { chosenNode, cluster, runningNodes } from '../cluster'
 import { ask } from '../feedback'
-import { count } from '../format'
+import { count, plain } from '../format'
 import { can } from '../login'
 import NodeSelect from '../parts/NodeSelect.vue'
 import { poll } from '../poll'
@@ -15,6 +15,7 @@ import { listenerOf } from '../settings/listeners'
 import { t } from '../texts'
 import Badge from '../ui/Badge.vue'
 import Card from '../ui/Card.vue'
+import Key from '../ui/Key.vue'
 import Name from '../ui/Name.vue'
 import Notice from '../ui/Notice.vue'
 import Page from '../ui/Page.vue'
@@ -106,11 +107,12 @@ const columns: Column<Setting>[] = [
 			<template #actions><span v-if="found" class="quiet" role="status">{{ s.found(found.length, count(found.length)) }}</span></template>
 			<Table :label="t.menu.settings" :columns="columns" :rows="found" :by="(r) => r.key" :none="q ? s.no_match : s.none" icon="settings">
 				<template #key="{ row }">
-					<b><Name :text="row.key" /></b>
+					<b><Key class="mono" :text="row.key" /></b>
 					<p class="quiet small m" lang="en">{{ row.description }}</p>
 				</template>
 				<template #value="{ row }">
 					<Name :text="written(row) || undefined" whole />
+					<p v-if="row.translated_from" class="quiet small">{{ s.translated(plain(row.translated_from)) }}</p>
 					<p v-if="row.result" class="quiet small">{{ s.results[row.result] ?? s.result(normalize(row.type, row.result)) }}</p>
 					<p v-if="row.follows" class="quiet small">{{ s.follows(row.follows) }}</p>
 					<p v-if="row.overridden !== undefined" class="warning small">{{ s.overrides(normalize(row.type, row.overridden)) }}</p>
@@ -136,6 +138,7 @@ const columns: Column<Setting>[] = [
 <style>
 .settings td b { font-weight: 550; }
 .settings .cold { padding-inline: 7px; line-height: 24px; white-space: nowrap; }
+@media (max-width: 639px) { .settings td:first-child { width: 45%; } }
 @media (min-width: 640px) {
 	.settings td:first-child { width: 55%; max-width: none; }
 	.settings td:nth-child(2) { width: 22%; }

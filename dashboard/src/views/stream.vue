@@ -44,6 +44,7 @@ const tiles = computed((): Fact[] => {
 		{ name: s.oldest, value: since(now.oldest), about: moment(now.oldest), note: s.limit(ageLimit(now)) },
 		{ name: s.readers, value: count(now.readers), about: s.readers_about, note: now.replay === false ? s.replay_off : undefined },
 		{ name: s.gaps, value: count(now.gaps), about: s.gaps_about, bad: now.gaps > 0 },
+		...(now.dropped ? [{ name: t.connectors.dropped, value: count(now.dropped), bad: true }] : []),
 	]
 })
 </script>

@@ -285,6 +285,7 @@ export default {
 		sources: { cluster: 'Cluster', file: 'ACL file', built_in: 'Built-in rules' },
 		built_in: 'The built-in rules protect only $SYS. Add your own rules, and apply the result to all nodes.',
 		from_file: 'Each node reads its rules from a file. Rules that you apply here take the place of those files on all nodes.',
+		translated: (files: string) => `These rules are generated from ${files}. To change them, edit that file and send SIGHUP. Rules that you apply here take its place.`,
 		differ: 'The nodes have different rules. Apply one set of rules to make them the same.',
 		outdated: (n: number) => `Version ${n} was applied while you were editing. Copy your changes, then discard them to load it.`,
 		dry_run: 'Dry run',

@@ -17,6 +17,7 @@ export default {
 		scope: 'Apply to',
 		default: (value: string) => `Default: ${value}`,
 		follows: (key: string) => `Not set, so it follows ${key}`,
+		translated: (files: string) => `Generated from ${files}. Edit that file instead.`,
 		result: (value: string) => `Currently ${value}`,
 		results: { adaptive: 'Not set, so the node starts with this value and adapts it', per_client: 'Decided for each client', store_limited: 'No limit until the store is nearly full' } as Record<string, string>,
 		to_default: 'Reset to default',

@@ -286,6 +286,7 @@ const zh: typeof en = {
 		sources: { cluster: '集群', file: 'ACL 文件', built_in: '内置规则' },
 		built_in: '内置规则只保护 $SYS。请添加自己的规则，然后应用到所有节点。',
 		from_file: '各节点从文件读取规则。在此应用的规则将在所有节点上取代这些文件。',
+		translated: (files) => `这些规则由 ${files} 生成。如需修改，请编辑该文件并发送 SIGHUP。在此应用的规则将取代该文件。`,
 		differ: '各节点的规则不一致。请应用同一套规则。',
 		outdated: (n) => `您编辑期间已有人应用了版本 ${n}。请先复制您的修改，再放弃修改以加载该版本。`,
 		dry_run: '试运行',

@@ -18,6 +18,7 @@ const zh: typeof en = {
 		scope: '应用范围',
 		default: (value) => `默认值：${value}`,
 		follows: (key) => `未设置，沿用 ${key}`,
+		translated: (files) => `由 ${files} 生成。请改为编辑该文件。`,
 		result: (value) => `当前为 ${value}`,
 		results: { adaptive: '未设置，节点以此值为起点自动调整', per_client: '按客户端分别决定', store_limited: '存储接近写满之前不受限制' },
 		to_default: '恢复默认值',

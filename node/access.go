@@ -20,13 +20,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/steady"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
-
-// accessStampFile records a checksum of the access rules in effect and when they last changed. With it, a node knows
-// which of its persisted sessions are older than the rules, even if the rules changed while it was down.
-const accessStampFile = "access-stamp"
 
 // revisions tracks the changes of the access rules that the engine has been told about.
 type revisions struct {
@@ -58,7 +55,7 @@ func (n *Node) startAccess() {
 	n.checkACLFile()
 	n.reportInvalidRules()
 
-	stamp, err := os.ReadFile(n.data.file(accessStampFile))
+	stamp, err := os.ReadFile(n.data.File(datadir.AccessStampFile))
 	stamped, at, _ := strings.Cut(strings.TrimSpace(string(stamp)), " ")
 	n.acl.revisions.hasImplied = strings.Contains(stamped, impliedStamp)
 	checksum, changed := n.accessChecksum(), latest.Time
@@ -135,7 +132,7 @@ func (n *Node) accessChecksum() string {
 }
 
 func (n *Node) writeAccessStamp(checksum string, changed int64) {
-	if err := atomicfile.WriteFile(n.data.file(accessStampFile), fmt.Appendf(nil, "%s %d\n", checksum, changed), 0o600); err != nil {
+	if err := atomicfile.WriteFile(n.data.File(datadir.AccessStampFile), fmt.Appendf(nil, "%s %d\n", checksum, changed), 0o600); err != nil {
 		n.log.Warn("cannot record the time of the last change of the access rules", "err", err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -101,14 +102,14 @@ func parseACLFileFor(style accesslist.Style, name string) (*ruleSet, error) {
 	set := &ruleSet{stamp: stampFiles(name)}
 	text, from, err := access.ReadFile(name, style.BuiltIn)
 	if err != nil {
-		return nil, &StartError{What: "ACL file " + absolute(name) + " cannot be read", Err: config.FileError(err), Code: ExitConfig}
+		return nil, &StartError{What: "ACL file " + startup.Absolute(name) + " cannot be read", Err: config.FileError(err), Code: ExitConfig}
 	}
 	if set.Rules, err = acl.Parse(from, strings.NewReader(text)); err != nil {
 		return nil, &StartError{What: "ACL file", Err: err, Code: ExitConfig}
 	}
 	set.text, set.digest = []byte(text), set.Digest()
 	if from != access.BuiltInRules {
-		set.file = absolute(name)
+		set.file = startup.Absolute(name)
 	}
 	return set, nil
 }
@@ -154,7 +155,7 @@ func (a *accessRules) next(name string) (*ruleSet, error) {
 	case next.file == "" && lost != nil:
 		return nil, fmt.Errorf("%w: %w", errNoACLFile, lost.invalid)
 	case next.file == "" && current.file == "":
-		return nil, fmt.Errorf("%w, so the built-in rules stay in use; create %s or set %s", errNoACLFile, absolute(name), config.ACLFileKey)
+		return nil, fmt.Errorf("%w, so the built-in rules stay in use; create %s or set %s", errNoACLFile, startup.Absolute(name), config.ACLFileKey)
 	case next.file == "":
 		return nil, fmt.Errorf("ACL file %s no longer exists; the previous rules stay in use", current.file)
 	case next.Len() == 0 && current.Len() > 0:

@@ -18,7 +18,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -84,9 +86,6 @@ func (n *Node) findMissingACLFile() error {
 	return nil
 }
 
-// aclWithRulesFile, in the data directory, has the path of the last ACL file that had rules, or anyACLFile.
-const aclWithRulesFile = "acl.path"
-
 // anyACLFile stands for the file of a new member, which must have rules wherever it is.
 const anyACLFile = "*"
 
@@ -105,13 +104,13 @@ func (n *Node) requireACLRules(ctx context.Context) error {
 	if err == nil && len(all.Nodes) == len(members) && !slices.ContainsFunc(all.Nodes, hasRules) {
 		return nil
 	}
-	return atomicfile.WriteFile(n.data.file(aclWithRulesFile), []byte(anyACLFile), 0o600)
+	return atomicfile.WriteFile(n.data.File(datadir.ACLPathFile), []byte(anyACLFile), 0o600)
 }
 
 // checkACLRules returns an error if the file of set has lost all of its rules. As in a reload, that is more often a failed copy than
 // an intent to allow everything.
 func (n *Node) checkACLRules(set *ruleSet) error {
-	record := n.data.file(aclWithRulesFile)
+	record := n.data.File(datadir.ACLPathFile)
 	path, err := os.ReadFile(record)
 	hadRules := string(path) == set.file
 	switch {
@@ -129,9 +128,9 @@ func (n *Node) checkACLRules(set *ruleSet) error {
 
 // defaultACLPaths names the places of the ACL file if mqtt.acl_file is not set.
 func (n *Node) defaultACLPaths() string {
-	places := []string{absolute(config.DefaultACLFile), absolute(n.data.file(config.DefaultACLFile))}
+	places := []string{startup.Absolute(config.DefaultACLFile), startup.Absolute(n.data.File(config.DefaultACLFile))}
 	if main := n.Config().File(); main != "" {
-		places = slices.Insert(places, 0, absolute(filepath.Join(filepath.Dir(main), "acl.conf")))
+		places = slices.Insert(places, 0, startup.Absolute(filepath.Join(filepath.Dir(main), "acl.conf")))
 	}
 	return strings.Join(slices.Compact(places), ", ")
 }

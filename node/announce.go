@@ -17,13 +17,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/shell"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // announce logs what an operator needs to know about a node that has just started, regardless of the log level.
 func (n *Node) announce() {
 	log, cfg := n.logging.Always, n.Config()
-	log.Info("Lacewing started", "version", n.release, "node", n.name, "data_dir", absolute(n.data.path))
+	log.Info("Lacewing started", "version", n.release, "node", n.name, "data_dir", startup.Absolute(n.data.Path))
 	n.announceFiles()
 	if level := cfg.String("log.level"); logging.HidesWarnings(level) { // as in EMQ's shipped files
 		_, source := cfg.Origin("log.level")
@@ -54,25 +55,25 @@ func (n *Node) announceFiles() {
 	case file == "":
 		log.Info("no configuration file: using defaults, environment variables and flags")
 	case err != nil: // only the files around an EMQ main file were mounted
-		log.Info("configuration files loaded", "dir", absolute(filepath.Dir(file)))
+		log.Info("configuration files loaded", "dir", startup.Absolute(filepath.Dir(file)))
 	default:
-		log.Info("configuration file loaded", "file", absolute(file))
+		log.Info("configuration file loaded", "file", startup.Absolute(file))
 	}
 	n.logACL()
-	configs := []string{"lacewing.conf", "etc/lacewing.conf", n.data.file("lacewing.conf")}
-	acls := []string{"acl.conf", config.DefaultACLFile, n.data.file("acl.conf")}
+	configs := []string{"lacewing.conf", "etc/lacewing.conf", n.data.File("lacewing.conf")}
+	acls := []string{"acl.conf", config.DefaultACLFile, n.data.File("acl.conf")}
 	if n.conf.file == "" { // otherwise this may be a second node beside the packaged one
 		configs, acls = append(configs, "/etc/lacewing/lacewing.conf"), append(acls, "/etc/lacewing/acl.conf")
 	}
 	for _, name := range configs {
 		if isUnused(name, file) {
-			log.Warn("configuration file is not in use: pass it with --config", "file", absolute(name))
+			log.Warn("configuration file is not in use: pass it with --config", "file", startup.Absolute(name))
 		}
 	}
 	for _, name := range acls {
 		isTranslated := slices.ContainsFunc(n.LoadedConfig().Translation().Files, func(read string) bool { return !isUnused(name, read) })
 		if !isTranslated && isUnused(name, n.acl.current.Load().file) {
-			log.Warn("ACL file is not in use: name it in mqtt.acl_file", "file", absolute(name))
+			log.Warn("ACL file is not in use: name it in mqtt.acl_file", "file", startup.Absolute(name))
 		}
 	}
 }
@@ -85,14 +86,6 @@ func isUnused(name, inUse string) bool {
 	}
 	used, err := os.Stat(inUse)
 	return err != nil || !os.SameFile(found, used)
-}
-
-// absolute returns a path for messages, whose reader may not know the node's working directory.
-func absolute(name string) string {
-	if path, err := filepath.Abs(name); err == nil {
-		return path
-	}
-	return name
 }
 
 // announceAPI logs where the console and the REST API are, and how to create the first API key.
@@ -108,8 +101,8 @@ func (n *Node) announceAPI() {
 	log.Info("REST API available: use the Lacewing API with an API key", "url", url, "lacewing_api", url+"/api/lacewing/v1", "api_docs", url+"/api-docs/")
 	if _, keys := n.meta.View().Applications(0, 0); keys == 0 {
 		command := "lacewing ctl"
-		if n.data.path != "data" {
-			command += " --data-dir " + shell.Quote(n.data.path)
+		if n.data.Path != "data" {
+			command += " --data-dir " + shell.Quote(n.data.Path)
 		}
 		log.Info("no API keys yet: create one with this command", "command", command+" apikeys add myapp")
 	}

@@ -91,7 +91,7 @@ func builtin(extra ...plugins.Descriptor) []plugins.Descriptor {
 // pluginDescriptors returns all plugins in start order: authentication first, the HTTP listeners last.
 func (n *Node) pluginDescriptors() []plugins.Descriptor {
 	return slices.Concat(builtin(n.extraPlugins...), n.extraPlugins, []plugins.Descriptor{
-		reloader.Descriptor(n.watchedFiles, n.data.path),
+		reloader.Descriptor(n.watchedFiles, n.data.Path),
 		statsd.Descriptor(n.pushedMetrics),
 		{
 			Name:        "management",

@@ -20,9 +20,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -39,15 +41,15 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 		return nil, fmt.Errorf("the check needs a temporary directory; set TMPDIR to a writable one: %w", err)
 	}
 	defer os.RemoveAll(dir) // it has nothing of value
-	if cfg, err = cfg.WriteTranslatedFiles(filepath.Join(dir, translatedDir)); err != nil {
+	if cfg, err = cfg.WriteTranslatedFiles(filepath.Join(dir, datadir.TranslatedDir)); err != nil {
 		return nil, fmt.Errorf("cannot check the configuration: %w", err)
 	}
-	realPaths := strings.NewReplacer(absolute(dir), absolute(cfg.String("node.data_dir")))
-	c := &checker{node: &Node{name: cfg.String("node.name"), data: dataDir{dir}, log: logging.NewWarningLogger(replacingWriter{warnings, realPaths})}, cfg: cfg, faulty: map[string]bool{}}
+	realPaths := strings.NewReplacer(startup.Absolute(dir), startup.Absolute(cfg.String("node.data_dir")))
+	c := &checker{node: &Node{name: cfg.String("node.name"), data: datadir.Dir{Path: dir}, log: logging.NewWarningLogger(replacingWriter{warnings, realPaths})}, cfg: cfg, faulty: map[string]bool{}}
 	c.service = host.PackagedService(cfg.File())
 	c.node.conf.current.Store(cfg)
 	c.node.logging = &logging.Loggers{Log: c.node.log, Always: c.node.log}
-	c.certs = certs.Source{Dir: c.node.data.file("certs"), Host: c.node.hostname(), Log: c.node.log, Always: c.node.log}
+	c.certs = certs.Source{Dir: c.node.data.File(datadir.CertsDir), Host: c.node.hostname(), Log: c.node.log, Always: c.node.log}
 	c.node.listeners = listen.New(listen.Options{Config: c.node.Config, Log: c.node.log, Serving: func() error { return errStarting }})
 	for _, err := range faults {
 		c.add(&StartError{What: "invalid configuration", Err: err, Code: ExitConfig})
@@ -125,7 +127,7 @@ func (c *checker) add(err error) {
 func (c *checker) run(ctx context.Context) (err error) {
 	n := c.node
 	quiet := slog.New(slog.DiscardHandler)
-	if n.meta, err = raftstore.Open(raftstore.Options{Dir: n.data.path, Logger: quiet}); err != nil {
+	if n.meta, err = raftstore.Open(raftstore.Options{Dir: n.data.Path, Logger: quiet}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, n.meta.Close()) }()
@@ -175,7 +177,7 @@ func (c *checker) loadStored(ctx context.Context) {
 	var err error
 	if c.stored, err = readExcerpt(ctx, c.cfg); c.stored != nil {
 		if err = n.meta.RestoreExcerpt(c.stored); err != nil {
-			err = dataDir{dir.Path}.unusable(err)
+			err = datadir.Dir{Path: dir.Path}.Unusable(err)
 		}
 	}
 	c.add(err)
@@ -189,7 +191,7 @@ func (c *checker) loadStored(ctx context.Context) {
 		return
 	}
 	n.logOverrides()
-	c.add(n.findConfigLoss(dataDir{dir.Path}, base))
+	c.add(n.findConfigLoss(datadir.Dir{Path: dir.Path}, base))
 	access := n.accessOf(base)
 	c.add(asUpgradeChoice(access.Check()))
 	c.add(n.checkRuntimeRestrictions(cfg))
@@ -250,7 +252,7 @@ func (c *checker) checkCluster() {
 		c.checkDiscovery()
 	}
 	address, _ := clusterAddress(c.cfg, c.node.hostname())
-	if _, err := cluster.Cookie(c.cfg.Secret("node.cookie").Reveal(), c.node.data.path, address); err != nil {
+	if _, err := cluster.Cookie(c.cfg.Secret("node.cookie").Reveal(), c.node.data.Path, address); err != nil {
 		c.add(lacksCookie("cluster port " + address + " is reachable from other machines"))
 	}
 	bundle, err := certs.LoadCluster(c.cfg)

@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -24,36 +25,36 @@ const excerptTimeout = time.Minute
 
 // readExcerpt returns what the node of a configuration has stored, or nil for a new node. It changes nothing in the data directory.
 func readExcerpt(ctx context.Context, cfg *config.Config) (*raftstore.Excerpt, error) {
-	d := dataDir{cfg.String("node.data_dir")}
-	info, err := os.Stat(d.path)
+	d := datadir.Dir{Path: cfg.String("node.data_dir")}
+	info, err := os.Stat(d.Path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
 	case err != nil:
-		return nil, d.unusable(err)
+		return nil, d.Unusable(err)
 	case !info.IsDir():
-		return nil, d.unusable(syscall.ENOTDIR)
+		return nil, d.Unusable(syscall.ENOTDIR)
 	}
-	waits := cfg.String("cluster.listen") != "off" && cluster.WaitsForPeers(cfg.String("cluster.discovery"), d.path)
-	excerpt, err := raftstore.ReadExcerpt(raftstore.Options{Dir: d.path, Used: d.hasOpenedMetadata(), Wait: waits})
+	waits := cfg.String("cluster.listen") != "off" && cluster.WaitsForPeers(cfg.String("cluster.discovery"), d.Path)
+	excerpt, err := raftstore.ReadExcerpt(raftstore.Options{Dir: d.Path, Used: d.HasOpenedMetadata(), Wait: waits})
 	switch {
 	case err == nil:
 		return excerpt, nil
 	case errors.Is(err, fs.ErrPermission): // the advice of a start would give the directory to the wrong user
-		return nil, &StartError{What: "cannot read the stored settings in " + d.path + "; run the check as the node's user", Err: err, Code: ExitData}
+		return nil, &StartError{What: "cannot read the stored settings in " + d.Path + "; run the check as the node's user", Err: err, Code: ExitData}
 	case !errors.Is(err, raftstore.ErrInUse):
-		return nil, d.explainMetadataError(err)
+		return nil, d.ExplainMetadataError(err)
 	}
 	if excerpt, err = fetchExcerpt(ctx, d); err != nil {
-		what := "the node that uses " + d.path + " does not report its stored settings; repeat the check when it has started, or when it has stopped"
+		what := "the node that uses " + d.Path + " does not report its stored settings; repeat the check when it has started, or when it has stopped"
 		return nil, &StartError{What: what, Err: err, Code: ExitData}
 	}
 	return excerpt, nil
 }
 
 // fetchExcerpt asks a running node for a backup of its metadata, which every release has on its control socket.
-func fetchExcerpt(ctx context.Context, d dataDir) (*raftstore.Excerpt, error) {
-	path, err := controlsocket.Path(d.path)
+func fetchExcerpt(ctx context.Context, d datadir.Dir) (*raftstore.Excerpt, error) {
+	path, err := controlsocket.Path(d.Path)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -28,10 +29,6 @@ func (n *Node) clockOptions(ctx context.Context) (o engine.Options) {
 	return o
 }
 
-// clockLagFile has the result of [cluster.Cluster.ClockLag] for the times in the store, unless that is 0. If the lag is smaller at the next
-// start, a clock was corrected meanwhile, which would otherwise look like downtime.
-const clockLagFile = "clock-lag"
-
 const (
 	clockLagInterval = 200 * time.Millisecond // a multiple of the engine's tick, so that it needs no wakeup of its own
 	// clockLagHold is how long a larger lag stays recorded while the engine stores its deadlines again.
@@ -39,12 +36,12 @@ const (
 )
 
 func (n *Node) readClockLag() time.Duration {
-	text, _ := os.ReadFile(n.data.file(clockLagFile)) // without the file, the clocks have agreed
+	text, _ := os.ReadFile(n.data.File(datadir.ClockLagFile)) // without the file, the clocks have agreed
 	lag, _ := time.ParseDuration(string(text))
 	return lag
 }
 
-// recordClockLag keeps clockLagFile up to date until ctx ends.
+// recordClockLag keeps datadir.ClockLagFile up to date until ctx ends.
 func (n *Node) recordClockLag(ctx context.Context) {
 	var failures logging.RetryLog
 	recorded, seenAt := n.readClockLag(), time.Now()
@@ -73,9 +70,9 @@ func (n *Node) recordClockLag(ctx context.Context) {
 
 func (n *Node) writeClockLag(lag time.Duration) error {
 	if lag == 0 {
-		return os.RemoveAll(n.data.file(clockLagFile))
+		return os.RemoveAll(n.data.File(datadir.ClockLagFile))
 	}
-	return atomicfile.WriteFile(n.data.file(clockLagFile), []byte(lag.String()), 0o600)
+	return atomicfile.WriteFile(n.data.File(datadir.ClockLagFile), []byte(lag.String()), 0o600)
 }
 
 // now returns the cluster's time.

@@ -24,18 +24,18 @@ import (
 // it has locked the data directory.
 func (n *Node) metadataOptions() raftstore.Options {
 	cfg := n.Config()
-	o := raftstore.Options{Dir: n.data.path, Used: n.data.hasOpenedMetadata(), Logger: n.log, Heartbeat: cfg.Duration("cluster.heartbeat")}
+	o := raftstore.Options{Dir: n.data.Path, Used: n.data.HasOpenedMetadata(), Logger: n.log, Heartbeat: cfg.Duration("cluster.heartbeat")}
 	if cfg.String("cluster.listen") == "off" {
 		return o
 	}
-	o.Wait = cluster.WaitsForPeers(cfg.String("cluster.discovery"), n.data.path)
+	o.Wait = cluster.WaitsForPeers(cfg.String("cluster.discovery"), n.data.Path)
 	o.Network = func(self string) (raftstore.Network, error) {
 		if err := n.openCluster(cfg); err != nil {
 			return nil, err
 		}
 		network, err := n.cluster.Network(self)
 		if err != nil {
-			return nil, n.data.unusable(err)
+			return nil, n.data.Unusable(err)
 		}
 		return network, nil
 	}
@@ -48,12 +48,12 @@ func (n *Node) openCluster(cfg *config.Config) error {
 		n.logging.Always.Info("cluster port listens only on loopback, because node.cookie is not set", "address", listen, "to_form_a_cluster", openClusterPort)
 	}
 	configured := cfg.Secret("node.cookie").Reveal()
-	cookie, err := cluster.Cookie(configured, n.data.path, listen)
+	cookie, err := cluster.Cookie(configured, n.data.Path, listen)
 	switch {
 	case errors.Is(err, cluster.ErrNoCookie):
 		return lacksCookie("cluster port " + listen + " is reachable from other machines")
 	case err != nil:
-		return n.data.unusable(err)
+		return n.data.Unusable(err)
 	}
 	risk.LogAll(n.log, findCookieRisks(cfg))
 	if n.clusterTLS, err = certs.LoadCluster(cfg); err != nil {
@@ -69,7 +69,7 @@ func (n *Node) openCluster(cfg *config.Config) error {
 	alternate := cfg.Secret("node.alternate_cookie").Reveal()
 	n.cluster, err = cluster.Listen(cluster.Options{
 		Cluster: cfg.String("cluster.name"), Node: n.name, Version: n.release, Rack: cfg.String("cluster.replication.rack"), Tiebreaker: n.IsTiebreaker(),
-		Listen: listen, Dir: n.data.path, Cookie: cookie, AlternateCookie: []byte(alternate), CookieAdvice: adviseOnCookie(cfg), TLS: tlsConfig,
+		Listen: listen, Dir: n.data.Path, Cookie: cookie, AlternateCookie: []byte(alternate), CookieAdvice: adviseOnCookie(cfg), TLS: tlsConfig,
 		Sockets: n.sockets, FS: n.fs, ClockOffset: n.clockOffset,
 		Discovery: cfg.String("cluster.discovery"), Seeds: cfg.List("cluster.static.seeds"),
 		DNSName: cfg.String("cluster.dns.name"), DNSType: cfg.String("cluster.dns.type"), Expect: cfg.Int("cluster.dns.expect"),

@@ -18,58 +18,37 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 )
 
-// The entries of the data directory that belong to a start from the configuration of EMQX 5.
-const (
-	// followsEMQX5File has a DirectoryState. A directory that has been served and lacks the file is Untranslated.
-	followsEMQX5File = "translates"
-	// statedReleaseFile marks a directory that has been served only with a stated release of EMQX.
-	statedReleaseFile = "release.stated"
-	// importedEMQX5File says that the cluster has EMQX's database, so that the node need not read it again.
-	importedEMQX5File = "database.imported"
-	translatedDir     = "translated" // see config.Config.WriteTranslatedFiles
-)
-
-// DirectoryState says how a data directory has been used with the configuration of EMQX 5.
-type DirectoryState string
+// DirectoryState says how a data directory has been used with the files of EMQX 5 or mosquitto.
+type DirectoryState = datadir.State
 
 // The states of a data directory.
 const (
-	NewDirectory DirectoryState = "new"          // no node has served with it yet
-	Translated   DirectoryState = "translated"   // it was last served with the translation
-	Untranslated DirectoryState = "untranslated" // it was last served without
+	NewDirectory = datadir.New          // no node has served with it yet
+	Translated   = datadir.Translated   // it was last served with the translation
+	Untranslated = datadir.Untranslated // it was last served without
 )
 
 // ReadDirectoryState returns the state of a data directory, which need not exist. It is "" if the record is empty or damaged.
-func ReadDirectoryState(dir string) DirectoryState {
-	d := dataDir{dir}
-	text, _ := os.ReadFile(d.file(followsEMQX5File)) // a marker that cannot be read has recorded nothing
-	switch state := DirectoryState(strings.TrimSpace(string(text))); {
-	case !d.hasMetadata():
-		return NewDirectory
-	case !d.has(followsEMQX5File):
-		return Untranslated
-	case state == NewDirectory, state == Translated, state == Untranslated:
-		return state
-	}
-	return ""
-}
+func ReadDirectoryState(dir string) DirectoryState { return datadir.Dir{Path: dir}.State() }
 
 // HasAlwaysStatedRelease reports whether no node has served with a data directory without a stated release of EMQX.
 func HasAlwaysStatedRelease(dir string) bool {
-	return ReadDirectoryState(dir) == NewDirectory || dataDir{dir}.has(statedReleaseFile)
+	return ReadDirectoryState(dir) == NewDirectory || datadir.Dir{Path: dir}.Has(datadir.SetReleaseFile)
 }
 
-// recordStatedRelease keeps statedReleaseFile current. It must run while a new directory still counts as new.
+// recordStatedRelease keeps datadir.SetReleaseFile current. It must run while a new directory still counts as new.
 func (n *Node) recordStatedRelease() {
 	var err error
-	switch path := n.data.file(statedReleaseFile); {
+	switch path := n.data.File(datadir.SetReleaseFile); {
 	case !n.LoadedConfig().StatesEMQXRelease():
-		if n.data.has(statedReleaseFile) {
+		if n.data.Has(datadir.SetReleaseFile) {
 			err = os.Remove(path)
 		}
-	case ReadDirectoryState(n.data.path) == NewDirectory:
+	case ReadDirectoryState(n.data.Path) == NewDirectory:
 		err = atomicfile.WriteFile(path, nil, 0o600)
 	}
 	if err != nil {
@@ -84,10 +63,10 @@ func (n *Node) recordTranslation() {
 	if n.LoadedConfig().Translation().Applies() {
 		now = Translated
 	}
-	if ReadDirectoryState(n.data.path) == now {
+	if ReadDirectoryState(n.data.Path) == now {
 		return
 	}
-	if err := atomicfile.WriteFile(n.data.file(followsEMQX5File), []byte(now+"\n"), 0o600); err != nil {
+	if err := atomicfile.WriteFile(n.data.File(datadir.TranslationFile), []byte(now+"\n"), 0o600); err != nil {
 		n.log.Error("cannot record whether the configuration of EMQX 5 applies: the next start may decide differently", "err", err)
 	}
 }
@@ -125,11 +104,11 @@ func (n *Node) checkRuntimeRestrictions(cfg *config.Config) error {
 }
 
 // HasImportedDatabase reports whether the node of a data directory no longer needs the database of EMQX 5 or mosquitto.
-func HasImportedDatabase(dir string) bool { return dataDir{dir}.has(importedEMQX5File) }
+func HasImportedDatabase(dir string) bool { return datadir.Dir{Path: dir}.Has(datadir.ImportedFile) }
 
 // HasChangedSinceImport reports whether the file at path is newer than the import of a database into dir.
 func HasChangedSinceImport(dir, path string) bool {
-	marker, markerErr := os.Stat(dataDir{dir}.file(importedEMQX5File))
+	marker, markerErr := os.Stat(datadir.Dir{Path: dir}.File(datadir.ImportedFile))
 	file, err := os.Stat(path)
 	return markerErr == nil && err == nil && file.ModTime().After(marker.ModTime())
 }
@@ -155,7 +134,7 @@ func (n *Node) previousBroker() string {
 }
 
 func (n *Node) awaitsDatabase() bool {
-	return n.startupData().HasDatabase() && !n.data.has(importedEMQX5File)
+	return n.startupData().HasDatabase() && !n.data.Has(datadir.ImportedFile)
 }
 
 // mustImportFirst reports whether clients have to wait for importStartupData.
@@ -190,7 +169,7 @@ func (n *Node) finishTranslation(ctx context.Context) {
 
 // removeTranslatedFiles removes the files of earlier translations, which may be private keys.
 func (n *Node) removeTranslatedFiles() {
-	paths, _ := filepath.Glob(filepath.Join(absolute(n.data.file(translatedDir)), "*")) // the next start tries again
+	paths, _ := filepath.Glob(filepath.Join(startup.Absolute(n.data.File(datadir.TranslatedDir)), "*")) // the next start tries again
 	if len(paths) == 0 {
 		return
 	}
@@ -281,7 +260,7 @@ func (n *Node) importDatabase(ctx context.Context) error {
 			n.logging.Always.Warn("cannot import a message of "+n.previousBroker(), "node", n.name, "kind", kind, "err", fault)
 		}
 	}
-	if err = atomicfile.WriteFile(n.data.file(importedEMQX5File), nil, 0o600); err == nil && n.LoadedConfig().Mosquitto() != nil {
+	if err = atomicfile.WriteFile(n.data.File(datadir.ImportedFile), nil, 0o600); err == nil && n.LoadedConfig().Mosquitto() != nil {
 		clear(n.startupData().Own) // the loaded configuration would keep all messages in memory
 		if release := n.startupData().Release; release != nil {
 			release()

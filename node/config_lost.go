@@ -14,6 +14,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -27,7 +29,7 @@ import (
 var restrictionsFiles = []struct {
 	name  string
 	layer config.Origin
-}{{"restrictions", config.OriginFile}, {"restrictions.variables", config.OriginEnvironment}}
+}{{datadir.RestrictionsFile, config.OriginFile}, {datadir.VariableRestrictionsFile, config.OriginEnvironment}}
 
 // restrictionsRecord is what one layer of the configuration restricted when it was last loaded.
 type restrictionsRecord struct {
@@ -68,7 +70,7 @@ func (n *Node) runtimeOf(base *config.Config) config.Runtime {
 
 // findConfigLoss returns an error if the loaded configuration base would end a restriction that dir has recorded, although nobody has
 // stated that end, or one that mosquitto's files have gained since their translation.
-func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
+func (n *Node) findConfigLoss(dir datadir.Dir, base *config.Config) error {
 	runtime := n.runtimeOf(base)
 	cfg, _ := n.layered(base, runtime.Overrides) // applying the configuration logs the invalid values
 	var losses []config.Loss
@@ -76,7 +78,7 @@ func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
 	// The code is a hash of the records and the losses, so it accepts exactly these losses, and only until the next load.
 	sum := sha256.New()
 	for _, f := range restrictionsFiles {
-		text, err := os.ReadFile(dir.file(f.name))
+		text, err := os.ReadFile(dir.File(f.name))
 		was := restrictionsRecord{Layer: f.layer}
 		if err == nil {
 			err = json.Unmarshal(text, &was)
@@ -88,10 +90,10 @@ func (n *Node) findConfigLoss(dir dataDir, base *config.Config) error {
 			losses = append(losses, was.LostIn(cfg, runtime)...)
 		case base.Restrictions(f.layer, n.authPlugins()).IsEmpty():
 			// The record is unreadable, but its existence shows that the layer restricted something, and now it restricts nothing.
-			what := fmt.Sprintf("unknown restrictions, because %s cannot be read: %v", absolute(dir.file(f.name)), config.FileError(err))
+			what := fmt.Sprintf("unknown restrictions, because %s cannot be read: %v", startup.Absolute(dir.File(f.name)), config.FileError(err))
 			losses = append(losses, config.Loss{What: what, Layer: f.layer})
 		default: // the layer still restricts something, so a loss is not certain
-			n.logging.Always.Warn("cannot read which restrictions the configuration had: check that none is missing", "file", absolute(dir.file(f.name)), "err", err)
+			n.logging.Always.Warn("cannot read which restrictions the configuration had: check that none is missing", "file", startup.Absolute(dir.File(f.name)), "err", err)
 		}
 		if f.layer == config.OriginFile {
 			ofFile = was.Restrictions
@@ -126,7 +128,7 @@ func (n *Node) confirmLoad() {
 	n.conf.loadID = rand.Text()
 	for _, f := range restrictionsFiles {
 		record := restrictionsRecord{n.LoadedConfig().Restrictions(f.layer, n.authPlugins()), n.conf.loadID}
-		if err := record.write(n.data.file(f.name)); err != nil {
+		if err := record.write(n.data.File(f.name)); err != nil {
 			n.log.Error("cannot record what the configuration restricts: the node may not notice if that is lost", "err", err)
 		}
 	}

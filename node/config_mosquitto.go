@@ -97,7 +97,7 @@ func (n *Node) forgetSessions(cfg *config.Config) error {
 	if m := cfg.Mosquitto(); m == nil || !m.IsVolatile || !cfg.Bool("store.volatile") || !isStandalone(cfg) {
 		return nil
 	}
-	return os.RemoveAll(n.data.file(StoreDir))
+	return os.RemoveAll(n.data.File(StoreDir))
 }
 
 // announceClosedPorts names the variables that open what mosquitto does not have.

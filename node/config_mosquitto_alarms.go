@@ -14,13 +14,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // This file raises the alarms that say where mosquitto's files are no longer in charge.
-
-// hiddenUsersFile, in the data directory, has the stored users that the password file has hidden. The salt of each stands for its password.
-const hiddenUsersFile = "users.hidden"
 
 // followMosquittoFiles keeps the alarms current until ctx ends.
 func (n *Node) followMosquittoFiles(ctx context.Context) {
@@ -28,7 +26,7 @@ func (n *Node) followMosquittoFiles(ctx context.Context) {
 		return
 	}
 	hidden := map[string]string{}
-	if text, err := os.ReadFile(n.data.file(hiddenUsersFile)); err == nil {
+	if text, err := os.ReadFile(n.data.File(datadir.HiddenUsersFile)); err == nil {
 		_ = json.Unmarshal(text, &hidden) // the users that are still hidden are found again
 	}
 	for {
@@ -56,7 +54,7 @@ func (n *Node) reportReplacedACLFile() {
 }
 
 // reportHiddenUsers names the stored users that the password file hides, and those that it has hidden or that were imported, and whose
-// password is unchanged. before and the result are the content of hiddenUsersFile.
+// password is unchanged. before and the result are the content of datadir.HiddenUsersFile.
 func (n *Node) reportHiddenUsers(before map[string]string) map[string]string {
 	file, view := enforcer{n}.PasswordFile(), n.meta.View()
 	saltOf := func(name string) (string, bool) {
@@ -93,7 +91,7 @@ func (n *Node) reportHiddenUsers(before map[string]string) map[string]string {
 	maps.Copy(hidden, outliving)
 	if !maps.Equal(hidden, before) {
 		text, _ := json.Marshal(hidden) // strings are always valid
-		if err := atomicfile.WriteFile(n.data.file(hiddenUsersFile), text, 0o600); err != nil {
+		if err := atomicfile.WriteFile(n.data.File(datadir.HiddenUsersFile), text, 0o600); err != nil {
 			n.log.Error("cannot record which users the password file hides: an alert may be missing after a restart", "err", err)
 		}
 	}

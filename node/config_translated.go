@@ -11,18 +11,20 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/shell"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 )
 
 // This file guards the move from mosquitto's files to the result of config translate.
 
 // checkTranslationIsCurrent returns an error if base was translated from files that have changed since, and the node of dir has yet to
 // move to it. was is the record of the configuration file that the node has last served with.
-func checkTranslationIsCurrent(dir dataDir, base *config.Config, was config.Restrictions) error {
-	isMoving := was.IsMosquitto || ReadDirectoryState(dir.path) == NewDirectory
+func checkTranslationIsCurrent(dir datadir.Dir, base *config.Config, was config.Restrictions) error {
+	isMoving := was.IsMosquitto || ReadDirectoryState(dir.Path) == NewDirectory
 	if !isMoving || base.Mosquitto() != nil || base.File() == "" {
 		return nil
 	}
-	path := absolute(filepath.Join(filepath.Dir(base.File()), config.SourcesFile))
+	path := startup.Absolute(filepath.Join(filepath.Dir(base.File()), config.SourcesFile))
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) || err != nil && !was.IsMosquitto { // a new node can do without the private directory
 		return nil
@@ -47,6 +49,6 @@ func checkTranslationIsCurrent(dir dataDir, base *config.Config, was config.Rest
 // leavesMosquitto reports whether the node has last served with mosquitto's files, and now has others. It must precede confirmLoad.
 func (n *Node) leavesMosquitto() bool {
 	var was restrictionsRecord
-	text, _ := os.ReadFile(n.data.file(restrictionsFiles[0].name)) // findConfigLoss has reported the errors
+	text, _ := os.ReadFile(n.data.File(restrictionsFiles[0].name)) // findConfigLoss has reported the errors
 	return json.Unmarshal(text, &was) == nil && was.IsMosquitto && n.LoadedConfig().Mosquitto() == nil
 }

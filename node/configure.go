@@ -362,7 +362,7 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 // layered returns the configuration that base, the replicated layers o and the imported settings make together.
 func (n *Node) layered(base *config.Config, o config.Overrides) (*config.Config, error) {
 	setup, err1 := n.meta.Setup()
-	cfg, err2 := imports.Layer(base, o, setup, n.data.path)
+	cfg, err2 := imports.Layer(base, o, setup, n.data.Path)
 	return cfg, errors.Join(err1, err2)
 }
 

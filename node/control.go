@@ -41,7 +41,7 @@ func (n controlled) Status() api.NodeStatus {
 		Node: n.name, Version: n.release, Compatible: Compatible,
 		Go:            runtime.Version() + " " + runtime.GOOS + "/" + runtime.GOARCH,
 		UptimeSeconds: int64(time.Since(n.started).Seconds()),
-		DataDir:       n.data.path,
+		DataDir:       n.data.Path,
 		Descriptors:   int64(n.limits.Descriptors), Cores: limits.Cores, Memory: int64(limits.Memory),
 		Listeners: []api.OpenListener{},
 	}

@@ -12,10 +12,10 @@ import (
 // openControlSocket serves the APIs for "lacewing ctl".
 func (n *Node) openControlSocket() error {
 	socket, err := controlsocket.Open(controlsocket.Options{
-		DataDir: n.data.path, Listen: cmp.Or(n.sockets, cluster.SystemSockets()).Listen, PeerPrefix: impl.ControlPeer,
+		DataDir: n.data.Path, Listen: cmp.Or(n.sockets, cluster.SystemSockets()).Listen, PeerPrefix: impl.ControlPeer,
 	})
 	if err != nil {
-		return &StartError{What: "control socket " + n.data.file(controlsocket.Name), Err: err, Code: ExitData}
+		return &StartError{What: "control socket " + n.data.File(controlsocket.Name), Err: err, Code: ExitData}
 	}
 	if socket.MovedBecause != nil {
 		n.log.Info("control socket moved out of the data directory", "path", socket.Addr().String(), "reason", startup.Cause(socket.MovedBecause))

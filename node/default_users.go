@@ -16,7 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/configured"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
-	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -35,7 +35,7 @@ func (n *Node) openConfiguredCredentials() error {
 		return nil
 	}
 	var err error
-	if n.credentials, err = configured.Open(n.data.file(upgrade.CredentialsFile), n.meta); err != nil {
+	if n.credentials, err = configured.Open(n.data.File(datadir.CredentialsFile), n.meta); err != nil {
 		n.logging.Always.Warn("cannot read which credentials the configuration had: a password that has changed since is ignored", "err", err)
 	}
 	if n.meta.IsEmpty() {

@@ -13,13 +13,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 )
 
-// newcomerFile exists in the data directory from the moment a node is about to join a cluster until it has inherited
-// the cluster's plugins and settings. It is empty until the node has seen other members, and then has its notes about them.
-const newcomerFile = "newcomer"
-
-// setJoining creates or removes newcomerFile.
+// setJoining creates or removes datadir.NewcomerFile.
 func (n *Node) setJoining(joining bool) error {
 	if !joining { // a power loss must not leave a member without the cluster's users, bans and plugins
 		if err := n.meta.PersistView(); err != nil {
@@ -27,7 +24,7 @@ func (n *Node) setJoining(joining bool) error {
 		}
 	}
 	var err error
-	if name := n.data.file(newcomerFile); joining {
+	if name := n.data.File(datadir.NewcomerFile); joining {
 		err = atomicfile.WriteFile(name, nil, 0o600)
 	} else if err = os.Remove(name); errors.Is(err, fs.ErrNotExist) {
 		err = nil
@@ -39,7 +36,7 @@ func (n *Node) setJoining(joining bool) error {
 }
 
 func (n *Node) isJoining() bool {
-	_, err := os.Stat(n.data.file(newcomerFile))
+	_, err := os.Stat(n.data.File(datadir.NewcomerFile))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
@@ -51,7 +48,7 @@ func (e enforcer) IsInheriting() bool { return e.n.gate.Has(gate.Inheriting) }
 
 // JoinNotes implements settings.Host.
 func (n controlled) JoinNotes() []byte {
-	notes, err := os.ReadFile(n.data.file(newcomerFile))
+	notes, err := os.ReadFile(n.data.File(datadir.NewcomerFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return []byte(settings.EmptyJoinNotes) // the node must not conclude that it has always been alone
 	}
@@ -60,7 +57,7 @@ func (n controlled) JoinNotes() []byte {
 
 // SaveJoinNotes implements settings.Host.
 func (n controlled) SaveJoinNotes(notes []byte) error {
-	return atomicfile.WriteFile(n.data.file(newcomerFile), notes, 0o600)
+	return atomicfile.WriteFile(n.data.File(datadir.NewcomerFile), notes, 0o600)
 }
 
 // inheritInterval is the time between two attempts of a new node to inherit from its cluster.

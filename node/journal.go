@@ -11,10 +11,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 )
 
 // StoreDir is the subdirectory of the data directory that holds persisted sessions and messages.
-const StoreDir = "store"
+const StoreDir = datadir.StoreDir
 
 // journal is the message store, which may be replicated.
 type journal interface {
@@ -34,7 +35,7 @@ type journal interface {
 // openJournal opens the message store. The engine loads its content later.
 func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(*store.Options)) error {
 	o := store.Options{
-		Dir:          n.data.file(StoreDir),
+		Dir:          n.data.File(StoreDir),
 		Durability:   store.Durability(cfg.String("store.durability")),
 		SyncInterval: cfg.Duration("store.sync_interval"),
 		SegmentSize:  cfg.Bytes("store.segment_size"),
@@ -46,17 +47,17 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 		change(&o)
 	}
 	if err := n.forgetSessions(cfg); err != nil {
-		return n.data.unusable(err)
+		return n.data.Unusable(err)
 	}
 	isVolatile := cfg.Bool("store.volatile")
-	if !isVolatile && n.data.has(accessStampFile) { // it is written after the store has been loaded
+	if !isVolatile && n.data.Has(datadir.AccessStampFile) { // it is written after the store has been loaded
 		if err := store.ExpectJournal(o, n.meta.NodeID()); err != nil {
-			return n.data.unusable(err)
+			return n.data.Unusable(err)
 		}
 	}
 	if target, err := os.Readlink(o.Dir); err == nil && isVolatile { // a reboot removes the directories of a tmpfs
 		if !filepath.IsAbs(target) {
-			target = n.data.path + string(filepath.Separator) + target // Join would resolve .. without regard to links
+			target = n.data.Path + string(filepath.Separator) + target // Join would resolve .. without regard to links
 		}
 		_ = os.MkdirAll(target, 0o700) // opening the store reports a target that is still missing
 	}
@@ -69,7 +70,7 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 	if err != nil {
 		n.journal = nil // not a nil pointer in an interface
 		if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrExist) {
-			return n.data.unusable(err)
+			return n.data.Unusable(err)
 		}
 		return &StartError{What: "cannot open the message store", Err: err, Code: ExitData}
 	}
@@ -85,18 +86,4 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 		n.log.Warn("store.durability = off: a power failure can lose any acknowledged message")
 	}
 	return nil
-}
-
-// loadError converts an error from loading the store to a StartError.
-func (d dataDir) loadError(err error) error {
-	if errors.Is(err, fs.ErrPermission) {
-		return d.unusable(err)
-	}
-	if damage, ok := errors.AsType[*store.DamageError](err); ok {
-		return &StartError{What: damage.Error(), Code: ExitData}
-	}
-	if errors.Is(err, store.ErrNewer) {
-		return &StartError{What: "the message store was written by a newer version: run that version, or move the store directory away to start without its sessions and messages", Err: err, Code: ExitData}
-	}
-	return &StartError{What: "cannot read the message store", Err: err, Code: ExitData}
 }

@@ -10,11 +10,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 )
 
 func (n *Node) newListeners() *listen.Set {
-	source := certs.Source{Dir: n.data.file("certs"), Host: n.hostname(), Log: n.log, Always: n.logging.Always.With("node", n.name), CRLs: &n.crls}
+	source := certs.Source{Dir: n.data.File(datadir.CertsDir), Host: n.hostname(), Log: n.log, Always: n.logging.Always.With("node", n.name), CRLs: &n.crls}
 	if n.acme != nil {
 		source.ACME = n.acme
 	}

@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 )
 
 // LoadingFile is the file in the data directory that says how far a long start is with loading the store. The control socket is not
 // open yet at that time.
-const LoadingFile = "loading"
+const LoadingFile = datadir.LoadingFile
 
 const (
 	loadingFileInterval = time.Second
@@ -69,7 +70,7 @@ func (l *storeLoad) report(p engine.LoadProgress) {
 	}
 	if now.Sub(l.writtenAt) >= loadingFileInterval {
 		l.writtenAt = now
-		_ = os.WriteFile(n.data.file(LoadingFile), []byte(p.String()+"\n"), 0o600) // the log has the progress too
+		_ = os.WriteFile(n.data.File(LoadingFile), []byte(p.String()+"\n"), 0o600) // the log has the progress too
 	}
 	if now.Sub(l.loggedAt) >= loadingLogInterval {
 		l.loggedAt = now
@@ -84,7 +85,7 @@ func (l *storeLoad) end() {
 	if l.n.cluster != nil {
 		l.n.cluster.EndLoad(l.n.homeID())
 	}
-	_ = os.Remove(l.n.data.file(LoadingFile)) // a short start has not written it
+	_ = os.Remove(l.n.data.File(LoadingFile)) // a short start has not written it
 }
 
 // paused counts the nodes of this process that have paused the collections, because they share one GOGC value.

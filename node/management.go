@@ -27,6 +27,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/events"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/explain"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
@@ -51,7 +52,7 @@ func (n *Node) startManagement() error {
 		HTTPListeners: n.listeners.HTTPListeners, Started: n.started,
 	})
 	m.services = n.newServices(admin.NewCluster(m.local, n.peers, n.meta, n.log))
-	logouts := n.data.file("logouts.pending")
+	logouts := n.data.File(datadir.LogoutsFile)
 	err := m.services.Accounts.LoadLogouts(logouts)
 	if err != nil {
 		return &StartError{What: logouts + " cannot be read (deleting it may undo recent logouts)", Err: startup.Cause(err), Code: ExitData}
@@ -83,7 +84,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 	s := &services.Set{
 		Cluster:    c,
 		Accounts:   accounts.New(c),
-		Audit:      auditlog.New(c, n.data.file("audit.pending")),
+		Audit:      auditlog.New(c, n.data.File(datadir.AuditFile)),
 		Access:     access.New(c, enforcer{n}),
 		Bans:       access.NewBans(c),
 		Nodes:      nodes.New(c, (*members)(n), controlled{n}),
@@ -91,9 +92,9 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Connectors: connectors.New(c, deadletter.NewStore(n.engine, n.plugins.FormatDeadLetter, n.logging.Always.With("node", n.name))),
 		Streams:    streams.New(c, n.prepareForStreams),
 		Tenants:    tenants.New(c),
-		Imports:    imports.New(c, importHost{n}, n.data.path),
+		Imports:    imports.New(c, importHost{n}, n.data.Path),
 		Backups: backup.New(backup.Options{
-			Cluster: c, Home: n.homeID(), Release: n.release, Dir: n.data.path,
+			Cluster: c, Home: n.homeID(), Release: n.release, Dir: n.data.Path,
 			Guest: n.guestEngine, Refresh: n.applyRestored, RejectClients: n.rejectDuringRestore,
 			ACLFile: n.acl.fileInEffect, ReloadACLFile: func() error { return n.acl.reload(n.Config().Path(config.ACLFileKey)) },
 			UpgradeSettings: n.listUpgradeSettings, RestoreUpgradeSettings: n.addUpgradeSettings,
@@ -106,7 +107,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 	s.Integrations = connectors.NewIntegrations(s.Rules)
 	s.Schemas = connectors.NewSchemas(s.Rules)
 	s.Monitor = diagnosis.New(diagnosis.Options{
-		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(), Plugins: n.plugins,
+		Node: n.name, Dir: n.data.Path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(), Plugins: n.plugins,
 		Certificates: n.certificatesToExpire, RenewsItself: n.renewsItself,
 		Endpoints: controlled{n}.Endpoints, ClusterStatus: (*members)(n).Status, DefaultPassword: s.Accounts.DefaultPassword,
 		CopiesBytes: n.copiesBytes, MemoryLimit: int64(n.memory.Limit()), Status: n.status, IsTiebreaker: n.IsTiebreaker(),
@@ -120,7 +121,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 	}, c)
 	s.Checklist = checklist.New(checklist.Options{
 		Engine: n.engine, Config: n.Config, Monitor: s.Monitor, Status: n.status, IsTiebreaker: n.IsTiebreaker(),
-		Dir: n.data.path, MemoryLimit: int64(n.memory.Limit()), Descriptors: n.limits.Descriptors, CopiesBytes: n.copiesBytes,
+		Dir: n.data.Path, MemoryLimit: int64(n.memory.Limit()), Descriptors: n.limits.Descriptors, CopiesBytes: n.copiesBytes,
 		DefaultPassword: s.Accounts.DefaultPassword, Listeners: n.clientListeners, Certificates: controlled{n}.Certificates, Overrides: controlled{n}.Overrides,
 		Risks: n.findRisks, Rules: n.acl.chain, RackRisk: n.replicator.DescribeRackRisk, AccessDifferences: access.ReportDifferences,
 		TrustedNetworks: func() []netip.Prefix { return n.acl.inEffect().TrustedNetworks() },

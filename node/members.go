@@ -33,11 +33,11 @@ func (n *Node) joinUnlessDuplicate(ctx context.Context) error {
 	unique := n.cluster.Unique()
 	context.AfterFunc(unique, func() {
 		cancel()
-		n.fail(n.data.unusable(context.Cause(unique)))
+		n.fail(n.data.Unusable(context.Cause(unique)))
 	})
 	err := n.joinCluster(ctx)
 	if unique.Err() != nil {
-		return n.data.unusable(context.Cause(unique))
+		return n.data.Unusable(context.Cause(unique))
 	}
 	return err
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
@@ -89,7 +90,7 @@ type Node struct {
 	name        string // node.name
 	release     string
 	limits      Limits // as they were at the start
-	data        dataDir
+	data        datadir.Dir
 	sockets     cluster.Sockets      // Options.Sockets
 	clockOffset func() time.Duration // Options.ClockOffset
 	fs          store.FS             // Options.FS
@@ -150,7 +151,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 			return nil, &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 		}
 	}
-	data := dataDir{o.Config.String("node.data_dir")}
+	data := datadir.Dir{Path: o.Config.String("node.data_dir")}
 	literalCookie := findLiteralCookie(o.Config)
 	given := o
 	o, err := o.withSecrets(literalCookie)
@@ -214,15 +215,15 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	memoryLimit := n.memoryLimit.Apply()
 	n.startMemory = memoryLimit
 	n.mgmt.nodeAPI = n.newNodeAPI()
-	n.replacement.isNew = !n.data.hasMetadata()
+	n.replacement.isNew = !n.data.HasMetadata()
 	n.warnOtherOwner()
-	if err := n.markNewDirectory(); err != nil {
+	if err := n.data.MarkNew(n.release); err != nil {
 		return err
 	}
 	if err := n.openMetadata(ctx); err != nil {
 		return err
 	}
-	_ = os.Remove(n.data.file(LoadingFile)) // a node that was killed may have left it
+	_ = os.Remove(n.data.File(LoadingFile)) // a node that was killed may have left it
 	if err := n.markOpenedDirectory(directorySettings); err != nil {
 		return err
 	}
@@ -239,10 +240,10 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	}
 	// Until here, the earlier release can still run after a refusal. From here on, the node writes what that release may misread.
 	if err := persistKeptSettings(); err != nil {
-		return n.data.unusable(err)
+		return n.data.Unusable(err)
 	}
 	if err := n.meta.UpgradeFormat(); err != nil {
-		return n.data.unusable(err)
+		return n.data.Unusable(err)
 	}
 	if err := n.ensureDefaultUsers(ctx, background); err != nil {
 		return err
@@ -375,7 +376,7 @@ func (n *Node) openMetadata(ctx context.Context) error {
 	case err == nil:
 		return n.joinUnlessDuplicate(ctx)
 	}
-	return n.data.explainMetadataError(err)
+	return n.data.ExplainMetadataError(err)
 }
 
 // These are the denominators of the parts of the memory limit that tombstones and the input of paused clients may take.
@@ -401,7 +402,7 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	load.end()
 	switch {
 	case errors.Is(err, engine.ErrStore):
-		return n.data.loadError(err)
+		return n.data.ExplainLoadError(err)
 	case err != nil:
 		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 	}

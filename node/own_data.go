@@ -19,7 +19,7 @@ func (n *Node) reviewDiscovery(ctx context.Context) error {
 	}
 	err := n.cluster.ReviewDiscovery(ctx, cluster.LoneOptions{OwnData: n.listOwnData, Isolate: func(reason error) { n.gate.Set(gate.Lone, reason) }})
 	if err != nil && ctx.Err() == nil && !errors.Is(err, cluster.ErrReset) {
-		return n.data.unusable(err)
+		return n.data.Unusable(err)
 	}
 	return err
 }

@@ -3,13 +3,10 @@ package node
 import (
 	"log/slog"
 	"net"
-	"os"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 )
-
-// IsInImage reports whether the process runs in Lacewing's container image, whose Dockerfile sets the variable.
-func IsInImage() bool { return os.Getenv("LACEWING_IN_IMAGE") == "true" }
 
 // warnPlatform warns about what an operating system other than Linux does differently. Call it before the listeners are opened.
 func warnPlatform(log *slog.Logger, goos string, cfg *config.Config) {
@@ -40,3 +37,6 @@ func warnPlatform(log *slog.Logger, goos string, cfg *config.Config) {
 		_ = probe.Close() // it has no connections
 	}
 }
+
+// IsInImage reports whether the process runs in Lacewing's container image.
+func IsInImage() bool { return host.IsInImage() }

@@ -9,16 +9,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 )
-
-// literalCookieFile has the cookie while that is not what the configured text means: the text file://PATH itself, or the word before
-// a #. The metadata shows that only until the leader has a new cookie, but the other nodes need the old one until the change is complete.
-const literalCookieFile = "cookie.literal"
 
 // findLiteralCookie returns such a cookie of the data directory, or "". The other members know the node only by that cookie.
 func findLiteralCookie(cfg *config.Config) string {
 	dir := directoryOf(cfg)
-	recorded, _ := os.ReadFile(dataDir{dir.Path}.file(literalCookieFile)) // without it, the metadata decides
+	recorded, _ := os.ReadFile(datadir.Dir{Path: dir.Path}.File(datadir.LiteralCookieFile)) // without it, the metadata decides
 	for _, key := range config.CookieKeys {
 		cut, _ := cfg.CutSecret(key)
 		if text := cmp.Or(cfg.UnreadReference(key), cut); text != "" && text == string(recorded) {
@@ -53,10 +50,10 @@ func (o Options) withSecrets(literalCookie string) (Options, error) {
 		if len(faults) > 0 {
 			return cfg, errors.Join(faults...)
 		}
-		data := dataDir{dir.Path}
-		cfg, err := cfg.WriteTranslatedFiles(data.file(translatedDir))
+		data := datadir.Dir{Path: dir.Path}
+		cfg, err := cfg.WriteTranslatedFiles(data.File(datadir.TranslatedDir))
 		if err != nil {
-			return cfg, data.unusable(err)
+			return cfg, data.Unusable(err)
 		}
 		return cfg, nil
 	}
@@ -76,7 +73,7 @@ func (o Options) withSecrets(literalCookie string) (Options, error) {
 
 // reportLiteralCookie records a literal cookie for the next start and raises its alarm, or deletes the record.
 func (n *Node) reportLiteralCookie(text string) {
-	path := n.data.file(literalCookieFile)
+	path := n.data.File(datadir.LiteralCookieFile)
 	if text == "" {
 		_ = os.Remove(path) // it rarely exists, and the next start tries again
 		return

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -20,16 +21,12 @@ import (
 
 // This file handles a node that is outside its cluster: one that has left, was removed, or has lost its data directory.
 
-// partingFile is a backup of the cluster's metadata from the moment when the node left. It exists until the node joins a cluster or
-// becomes a standalone broker.
-const partingFile = "left.backup"
-
-// saveParting writes partingFile. A node must be able to leave with a full disk, so a failure is only logged.
+// saveParting writes datadir.PartingFile. A node must be able to leave with a full disk, so a failure is only logged.
 func (n *Node) saveParting() {
 	var backup bytes.Buffer
 	err := errors.Join(n.deleteParting(), n.meta.BackupAsMember(&backup))
 	if err == nil {
-		err = atomicfile.WriteFile(n.data.file(partingFile), backup.Bytes(), 0o600)
+		err = atomicfile.WriteFile(n.data.File(datadir.PartingFile), backup.Bytes(), 0o600)
 	}
 	if err != nil {
 		n.log.Warn("cannot save the cluster's users and settings for lacewing ctl cluster standalone", "err", err)
@@ -37,7 +34,7 @@ func (n *Node) saveParting() {
 }
 
 func (n *Node) deleteParting() error {
-	if err := os.Remove(n.data.file(partingFile)); !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(n.data.File(datadir.PartingFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -70,9 +67,9 @@ func (m *members) Standalone(ctx context.Context) error {
 	return m.afterChange(ctx, nil)
 }
 
-// adoptParting gives the node metadata that is no more open than that of its cluster. Without partingFile, it denies everything.
+// adoptParting gives the node metadata that is no more open than that of its cluster. Without datadir.PartingFile, it denies everything.
 func (n *Node) adoptParting(ctx context.Context) error {
-	backup, err := os.ReadFile(n.data.file(partingFile))
+	backup, err := os.ReadFile(n.data.File(datadir.PartingFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		latest, _ := n.meta.View().AccessRules()
 		rules := raftstore.AccessVersion{Number: latest.Number + 1, Time: time.Now().UnixNano(), By: "cluster standalone", Rules: 1, Text: []byte("{deny, all}.\n")}

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -22,8 +23,6 @@ import (
 // because the cluster grows, the limit follows it only as far as the store's content allows.
 
 const (
-	// storeLimitFile has the last limit, so that a restart neither lowers nor raises it.
-	storeLimitFile = "store.limit"
 	// minAutoStoreBytes is the least that auto means. On a smaller disk, its free space is the limit.
 	minAutoStoreBytes = 1 << 30
 	// storeLimitStep is the unit in which a limit falls toward its share, so that it is rarely written.
@@ -82,7 +81,7 @@ func (n *Node) diskSpace() (free, size int64) {
 		files = store.SystemFS()
 	}
 	if files, ok := files.(store.SpaceFS); ok {
-		if free, size, err := files.Space(n.data.path); err == nil {
+		if free, size, err := files.Space(n.data.Path); err == nil {
 			return free, size
 		}
 	}
@@ -148,7 +147,7 @@ func (n *Node) limitStore(cfg *config.Config, o *store.Options) {
 
 // startStoreLimit applies the limit to the loaded store, and keeps an automatic one up to date until ctx ends.
 func (n *Node) startStoreLimit(ctx context.Context, cfg *config.Config) {
-	last, isRecorded := n.data.readStoreLimit()
+	last, isRecorded := readStoreLimit(n.data)
 	if !isRecorded {
 		last = n.leastStoreShare(cfg, 1)
 	}
@@ -222,24 +221,24 @@ func (n *Node) checkRoomForCopies(limit, share, journals int64) {
 		limit>>20, share>>20, (missing-1)>>20+1)))
 }
 
-// formatStoreLimit returns the content of storeLimitFile. It has a checksum, because a damaged digit could lower the limit.
+// formatStoreLimit returns the content of datadir.StoreLimitFile. It has a checksum, because a damaged digit could lower the limit.
 func formatStoreLimit(limit int64) string {
 	digits := strconv.FormatInt(limit, 10)
 	return fmt.Sprintf("%s %08x\n", digits, crc32.ChecksumIEEE([]byte(digits)))
 }
 
 // readStoreLimit returns the recorded limit, unless its file is missing or damaged.
-func (d dataDir) readStoreLimit() (limit int64, ok bool) {
-	content, err := os.ReadFile(d.file(storeLimitFile))
+func readStoreLimit(d datadir.Dir) (limit int64, ok bool) {
+	content, err := os.ReadFile(d.File(datadir.StoreLimitFile))
 	if err == nil {
 		_, err = fmt.Sscan(string(content), &limit)
 	}
 	return limit, err == nil && string(content) == formatStoreLimit(limit)
 }
 
-// recordStoreLimit writes storeLimitFile. If that fails, it removes the file, because an outdated limit is worse than none.
+// recordStoreLimit writes datadir.StoreLimitFile. If that fails, it removes the file, because an outdated limit is worse than none.
 func (n *Node) recordStoreLimit(limit int64) {
-	path := n.data.file(storeLimitFile)
+	path := n.data.File(datadir.StoreLimitFile)
 	if err := atomicfile.WriteFile(path, []byte(formatStoreLimit(limit)), 0o600); err != nil {
 		n.log.Warn("cannot record the store limit", "err", errors.Join(err, os.RemoveAll(path)))
 	}

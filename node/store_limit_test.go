@@ -7,6 +7,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 )
 
 func TestStoreLimitAtStart(t *testing.T) {
@@ -59,8 +60,8 @@ func (d disks) Space(dir string) (free, size int64, err error) {
 
 // A lower limit than that of earlier releases would drop queued messages at the upgrade.
 func TestStoreOnASmallDiskOfItsOwnKeepsItsLimit(t *testing.T) {
-	n := &Node{data: dataDir{t.TempDir()}}
-	n.fs = disks{sizes: map[string]int64{n.data.path: 250 << 30, n.data.file(StoreDir): 2 << 30}}
+	n := &Node{data: datadir.Dir{Path: t.TempDir()}}
+	n.fs = disks{sizes: map[string]int64{n.data.Path: 250 << 30, n.data.File(StoreDir): 2 << 30}}
 	if _, size := n.diskSpace(); size != 250<<30 {
 		t.Errorf("the limit follows a disk of %d GB, want that of the data directory", size>>30)
 	}
@@ -86,10 +87,10 @@ func TestStoreLimitFallsOnlyWithRoomToSpare(t *testing.T) {
 }
 
 func TestStoreLimitFile(t *testing.T) {
-	d, intact := dataDir{t.TempDir()}, formatStoreLimit(3<<30)
+	d, intact := datadir.Dir{Path: t.TempDir()}, formatStoreLimit(3<<30)
 	for content, want := range map[string]bool{intact: true, "1" + intact[1:]: false, intact[:5]: false, "": false} {
-		testkit.Must(t, os.WriteFile(d.file(storeLimitFile), []byte(content), 0o600))
-		if limit, ok := d.readStoreLimit(); ok != want || ok && limit != 3<<30 {
+		testkit.Must(t, os.WriteFile(d.File(datadir.StoreLimitFile), []byte(content), 0o600))
+		if limit, ok := readStoreLimit(d); ok != want || ok && limit != 3<<30 {
 			t.Errorf("%q: got %d, %v", content, limit, ok)
 		}
 	}

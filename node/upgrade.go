@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -18,7 +19,7 @@ import (
 // hasEMQX5Input is [config.Translation.HasUndecidedInput].
 func WithDirectorySettings(cfg *config.Config, dir string, hasEMQX5Input bool) *config.Config {
 	settings := upgrade.Directory{Path: dir, Config: cfg, HasEMQX5Input: hasEMQX5Input}.Settings()
-	return cfg.WithFallbacks(settings, filepath.Join(dir, upgrade.SettingsFile))
+	return cfg.WithFallbacks(settings, filepath.Join(dir, datadir.UpgradeFile))
 }
 
 // directoryOf returns the data directory of a loaded configuration.
@@ -54,7 +55,7 @@ func (n *Node) accessOf(base *config.Config) upgrade.Access {
 // withKeptSettings returns base with the settings that preserve the results of an earlier release, and those settings.
 func (n *Node) withKeptSettings(base *config.Config) (*config.Config, map[string]string) {
 	dir := directoryOf(base)
-	source, kept := filepath.Join(dir.Path, upgrade.SettingsFile), dir.DormantUsers()
+	source, kept := filepath.Join(dir.Path, datadir.UpgradeFile), dir.DormantUsers()
 	access := n.accessOf(base.WithFallbacks(kept, source)) // dormant users decide which plugins run
 	for _, plugin := range access.Plugins {
 		if slices.Contains(config.UserPlugins(), plugin) { // a command has loaded it, so its users have been in effect
@@ -80,7 +81,7 @@ func (n *Node) keepEarlierResults() (persist func() error) {
 				"advice", "state the value that you want in the configuration")
 		}
 		maps.Copy(kept, directoryOf(base).Settings())
-		return upgrade.StoreSettings(n.data.path, kept)
+		return upgrade.StoreSettings(n.data.Path, kept)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path/filepath"
 
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
@@ -32,10 +33,10 @@ func (n *Node) addUpgradeSettings(ctx context.Context, restored map[string]strin
 		base := n.LoadedConfig()
 		own, all := directoryOf(base).Settings(), maps.Clone(restored)
 		maps.Copy(all, own)
-		if err := upgrade.StoreSettings(n.data.path, all); err != nil {
-			return n.data.unusable(err)
+		if err := upgrade.StoreSettings(n.data.Path, all); err != nil {
+			return n.data.Unusable(err)
 		}
-		source, ofPlugins := filepath.Join(n.data.path, upgrade.SettingsFile), map[string]string{}
+		source, ofPlugins := filepath.Join(n.data.Path, datadir.UpgradeFile), map[string]string{}
 		for _, v := range base.WithFallbacks(all, source).KeptValues() {
 			if _, isOwn := own[v.Key]; isOwn {
 				continue

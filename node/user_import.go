@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/shell"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 )
 
 // This file applies [config.UserImportKey], with which a node brings along the users of mosquitto's password file.
@@ -64,7 +65,7 @@ func (n *Node) reportDifferingUsers() {
 	if err != nil { // there is nothing to compare
 		return
 	}
-	ctl := "lacewing ctl -d " + shell.Quote(absolute(n.data.path)) + " users "
+	ctl := "lacewing ctl -d " + shell.Quote(startup.Absolute(n.data.Path)) + " users "
 	warn := func(message string, names []string, command string) {
 		if len(names) > 0 {
 			shown := strings.Join(names[:min(len(names), maxLoggedUsers)], ", ")
@@ -73,7 +74,7 @@ func (n *Node) reportDifferingUsers() {
 	}
 	skipped, extra := users.Compare(n.meta.View())
 	warn("the file does not apply to users that were changed or deleted since an earlier import; the command imports them", skipped,
-		"import "+shell.Quote(absolute(path))+" --existing replace --disconnect")
+		"import "+shell.Quote(startup.Absolute(path))+" --existing replace --disconnect")
 	warn("users of an earlier import can log in, although the file no longer has them; the command deletes one", extra, "delete NAME")
 }
 

@@ -131,3 +131,6 @@ func memoryUsed(file string) uint64 {
 	}
 	return used
 }
+
+// IsInImage reports whether the process runs in Lacewing's container image, whose Dockerfile sets the variable.
+func IsInImage() bool { return os.Getenv("LACEWING_IN_IMAGE") == "true" }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"path/filepath"
 	"syscall"
 )
 
@@ -68,4 +69,12 @@ func ListenError(listener, address string, err error) error {
 		e.Err = Cause(err)
 	}
 	return e
+}
+
+// Absolute returns a path for messages, whose reader may not know the node's working directory.
+func Absolute(name string) string {
+	if path, err := filepath.Abs(name); err == nil {
+		return path
+	}
+	return name
 }

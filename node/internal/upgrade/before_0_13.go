@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/certname"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -250,7 +251,7 @@ func checkReturningSamples(a Access) (err error) {
 
 // mayBeNewAnswer reports whether the operator may have added v since the earlier release last ran, to answer another question.
 func (a Access) mayBeNewAnswer(v config.Value) bool {
-	for _, file := range []string{"restrictions", "restrictions.variables"} {
+	for _, file := range []string{datadir.RestrictionsFile, datadir.VariableRestrictionsFile} {
 		var recorded config.Restrictions
 		if text, _ := a.read(file); json.Unmarshal([]byte(text), &recorded) == nil && recorded.Values[v.Key] != "" {
 			return false

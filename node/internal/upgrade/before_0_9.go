@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -24,8 +25,8 @@ var before0_9 = []step{
 func keepEmulatedRelease(d Directory) (key, value string) {
 	guessed, withoutEMQX5 := d.Config.GuessedRelease()
 	kept := guessed
-	switch mode, hasMode := d.read("ways"); {
-	case mode == "documented", !hasMode && !d.has("created"):
+	switch mode, hasMode := d.read(datadir.OpenedFile); {
+	case mode == "documented", !hasMode && !d.has(datadir.CreatedFile):
 		kept = config.Own
 	case mode == "given":
 		kept = withoutEMQX5

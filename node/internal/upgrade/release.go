@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/internal/lazyregexp"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 )
 
 // A release is a minor version. A later release is greater.
@@ -35,10 +36,6 @@ var releaseOfFormat = map[int]release{4: v0_12, 5: v0_13, 6: v0_14}
 // ClosedStamp ends the checksum in the file access-stamp, which each start brings up to date. Releases with open defaults omit it.
 const ClosedStamp = "/17"
 
-// CredentialsFile, in the data directory, records the configured credentials. No release before 0.12.0 has it, and a start writes it only
-// after it has raised the format.
-const CredentialsFile = "credentials.configured"
-
 var releaseBefore090 = lazyregexp.New(`^0\.[0-8]\.`)
 
 // An age says which steps a directory needs.
@@ -51,14 +48,14 @@ func (a age) predates(r release) bool { return a.last < r || slices.Contains(a.p
 
 // lastRelease tells from the marker files which release last wrote the directory. A new directory belongs to the current release.
 func (d Directory) lastRelease() (a age) {
-	creator, hasCreator := d.read("created")
-	stamp, _ := d.read("access-stamp")
+	creator, hasCreator := d.read(datadir.CreatedFile)
+	stamp, _ := d.read(datadir.AccessStampFile)
 	checksum, _, isStamp := strings.Cut(stamp, " ")
-	hasStamp := d.has("access-stamp")
+	hasStamp := d.has(datadir.AccessStampFile)
 
 	// Two files must agree that 0.8.0 or an earlier release has created the directory, so that one lost file does not make it look old.
-	// Its settings are derived again whenever SettingsFile is lost, whichever release has served it since.
-	predatesTranslation := d.hasMetadata() && !d.has("translates") && (!hasCreator || releaseBefore090().MatchString(creator))
+	// Its settings are derived again whenever datadir.UpgradeFile is lost, whichever release has served it since.
+	predatesTranslation := d.hasMetadata() && !d.has(datadir.TranslationFile) && (!hasCreator || releaseBefore090().MatchString(creator))
 	if predatesTranslation {
 		a.pending = append(a.pending, v0_9)
 	}
@@ -73,7 +70,7 @@ func (d Directory) lastRelease() (a age) {
 		a.last = cmp.Or(releaseOfFormat[format], current) // the metadata refuses a later format
 	case !d.hasMetadata(), !hasStamp && !predatesTranslation: // no start has passed the checks yet
 		a.last = current
-	case d.has(CredentialsFile):
+	case d.has(datadir.CredentialsFile):
 		// The format file was lost. A repeated question harms less than a skipped one, but the behavior of 0.11.0 must not return.
 		a.last = v0_12
 	case !hadOpenDefaults:
@@ -99,9 +96,6 @@ func (d Directory) read(name string) (text string, exists bool) {
 	return strings.TrimSpace(string(content)), !errors.Is(err, fs.ErrNotExist)
 }
 
-func (d Directory) has(name string) bool {
-	_, err := os.Stat(filepath.Join(d.Path, name))
-	return err == nil
-}
+func (d Directory) has(name string) bool { return datadir.Dir{Path: d.Path}.Has(name) }
 
-func (d Directory) hasMetadata() bool { return d.has("format") || d.has("node_id") }
+func (d Directory) hasMetadata() bool { return datadir.Dir{Path: d.Path}.HasMetadata() }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -43,7 +44,7 @@ func TestLastRelease(t *testing.T) {
 		"0.13.0, created by 0.1.0":   {texts{"format": "5\n", "access-stamp": closedStamp}, age{v0_13, []release{v0_9}}},
 		"an interrupted upgrade":     {texts{"format": "5\n", "translates": "", "access-stamp": openStamp}, age{v0_13, []release{v0_11}}},
 		"0.11.0 without its format":  {texts{"node_id": "n", "translates": "", "access-stamp": closedStamp}, age{last: v0_11}},
-		"a later one without it":     {texts{"node_id": "n", "translates": "", "access-stamp": closedStamp, CredentialsFile: ""}, age{last: v0_12}},
+		"a later one without it":     {texts{"node_id": "n", "translates": "", "access-stamp": closedStamp, datadir.CredentialsFile: ""}, age{last: v0_12}},
 		"a damaged stamp":            {texts{"format": "5\n", "translates": "", "access-stamp": "x"}, age{last: v0_13}},
 	} {
 		t.Run(name, func(t *testing.T) { wantAge(t, writeDirectory(t, c.files), c.want) })

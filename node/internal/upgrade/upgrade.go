@@ -23,6 +23,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -36,7 +37,7 @@ type step struct {
 	needsOwnDefaults bool // skips a node that has the defaults of EMQ or EMQX
 
 	// These run only if the directory predates the release. A tiebreaker serves no clients, so it gets no question and no advice.
-	settings func(Directory) (key, value string) // before the metadata opens, unless SettingsFile is intact; "" stores nothing
+	settings func(Directory) (key, value string) // before the metadata opens, unless datadir.UpgradeFile is intact; "" stores nothing
 	check    func(Access) error                  // before the store opens; an error is a question, which prevents the start
 	advise   func(Access) []string               // before the store opens
 	keep     func(*config.Config, string) string // likewise, for each unset key of a running authentication plugin; "" stores nothing
@@ -45,9 +46,6 @@ type step struct {
 	cookie   func(Directory) string                 // before the metadata opens
 	metadata func(context.Context, *Metadata) error // at a start, a join and a restore, once the cluster has a leader
 }
-
-// SettingsFile, in the data directory, has the settings that the steps have stored. They apply unless the operator sets their keys.
-const SettingsFile = "upgrade.json"
 
 // A Directory is a data directory, which need not exist, and the configuration with which a node is about to start from it.
 type Directory struct {
@@ -67,7 +65,7 @@ func (d Directory) findDueSteps() []step {
 
 // Settings returns the stored settings, or else those that the steps derive. It is nil if no step concerns the directory.
 func (d Directory) Settings() (settings map[string]string) {
-	if text, _ := d.read(SettingsFile); json.Unmarshal([]byte(text), &settings) == nil { // the steps replace a damaged file
+	if text, _ := d.read(datadir.UpgradeFile); json.Unmarshal([]byte(text), &settings) == nil { // the steps replace a damaged file
 		return settings
 	}
 	for _, s := range d.findDueSteps() {
@@ -90,7 +88,7 @@ func StoreSettings(dir string, settings map[string]string) error {
 		return nil
 	}
 	text, err := json.Marshal(settings)
-	path := filepath.Join(dir, SettingsFile)
+	path := filepath.Join(dir, datadir.UpgradeFile)
 	if old, _ := os.ReadFile(path); err != nil || string(old) == string(text) { // a file that cannot be read is replaced
 		return err
 	}

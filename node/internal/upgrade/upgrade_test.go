@@ -12,6 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -42,8 +43,8 @@ func TestSettingsOfADirectory(t *testing.T) {
 		"0.8.0 with input":        {files: texts{"ways": "detect", "created": "0.8.0\n"}, hasInput: true, want: texts{config.EMQX5Key: "off"}},
 		"0.9.0 with input":        {files: texts{"ways": "detect", "created": "0.9.0\n", "translates": ""}, hasInput: true},
 		"0.10.0 with lost files":  {files: texts{"created": "0.10.0\n"}, variables: ofEMQ3, hasInput: true},
-		"converted":               {files: texts{SettingsFile: "{}"}, variables: ofEMQ3, hasInput: true, want: texts{}},
-		"a damaged result":        {files: texts{SettingsFile: "{"}, hasInput: true, want: texts{config.EMQX5Key: "off"}},
+		"converted":               {files: texts{datadir.UpgradeFile: "{}"}, variables: ofEMQ3, hasInput: true, want: texts{}},
+		"a damaged result":        {files: texts{datadir.UpgradeFile: "{"}, hasInput: true, want: texts{config.EMQX5Key: "off"}},
 	} {
 		d := Directory{Path: t.TempDir(), Config: load(t, c.variables), HasEMQX5Input: c.hasInput}
 		if got := d.Settings(); got != nil {

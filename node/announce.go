@@ -59,7 +59,7 @@ func (n *Node) announceFiles() {
 	default:
 		log.Info("configuration file loaded", "file", startup.Absolute(file))
 	}
-	n.logACL()
+	n.access.LogRules()
 	configs := []string{"lacewing.conf", "etc/lacewing.conf", n.data.File("lacewing.conf")}
 	acls := []string{"acl.conf", config.DefaultACLFile, n.data.File("acl.conf")}
 	if n.conf.file == "" { // otherwise this may be a second node beside the packaged one
@@ -72,7 +72,7 @@ func (n *Node) announceFiles() {
 	}
 	for _, name := range acls {
 		isTranslated := slices.ContainsFunc(n.LoadedConfig().Translation().Files, func(read string) bool { return !isUnused(name, read) })
-		if !isTranslated && isUnused(name, n.acl.current.Load().file) {
+		if !isTranslated && isUnused(name, n.access.LoadedFile().File) {
 			log.Warn("ACL file is not in use: name it in mqtt.acl_file", "file", startup.Absolute(name))
 		}
 	}

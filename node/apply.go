@@ -36,8 +36,7 @@ func (n *Node) applyMetadata(ctx context.Context, replaced bool) (rejected, plug
 		n.engine.DisconnectClients(ctx, "the users and settings have been replaced")
 	}
 	n.conf.generation = generation
-	n.applyClusterRules()
-	n.applyLists()
+	n.access.ApplyStored()
 	n.plugins.Arrange()
 	rejected = n.Reconfigure(ctx)
 	pluginErr = n.plugins.Sync(ctx) // an authentication plugin that fails to start rejects all clients itself

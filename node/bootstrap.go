@@ -86,7 +86,7 @@ func (n *Node) confirmRevocation(ctx context.Context, c admin.Credential) (sourc
 	if !n.meta.Sync(ctx) {
 		return "", admin.NodeDownError(n.name, raftstore.ErrNoLeader)
 	}
-	n.applyLists()
+	n.access.ApplyLists()
 	cfg, pattern := n.Config(), namingKeys[c.Kind]
 	if c.Kind == admin.KindAPIKey {
 		keys, _ := readBootstrapFile(cfg) // an invalid file creates no key
@@ -112,8 +112,8 @@ func (n *Node) confirmRevocation(ctx context.Context, c admin.Credential) (sourc
 func (n *Node) applyRestored(ctx context.Context) (notes []string, err error) {
 	notes, addressErr := n.confineForeignListeners(ctx)
 	err = n.applyReplaced(ctx)
-	if lost := n.acl.lost.Load(); err == nil && lost != nil {
-		err = lost.invalid
+	if err == nil {
+		err = n.access.CheckFileIsPresent()
 	}
 	err = errors.Join(addressErr, err, n.convertMetadata(ctx), n.credentials.Forget())
 	if keysErr := n.applyAPIKeys(ctx); keysErr != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
+	"github.com/lacewing-mqtt/lacewing/node/internal/enforce"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
@@ -149,10 +150,10 @@ func (c *checker) run(ctx context.Context) (err error) {
 	if err := n.createDefaultUsers(ctx); err != nil {
 		c.errs = append(c.errs, err) // a start has no exit code for some of these either
 	}
-	if set, err := parseACLFile(cfg.Path(config.ACLFileKey)); err != nil {
+	if set, err := enforce.ReadFile(cfg.Path(config.ACLFileKey)); err != nil {
 		c.add(err)
 	} else {
-		for _, warning := range set.warningsFor(cfg) {
+		for _, warning := range enforce.Warnings(set, cfg) {
 			n.log.Warn("questionable rule in the ACL file", "detail", warning)
 		}
 	}

@@ -250,9 +250,7 @@ func (n *Node) importDatabase(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	n.applyClusterRules()
-	n.applyLists()
-	n.reviseAccess()
+	n.access.ApplyStored()
 	for _, kind := range sortedKeys(tallies) {
 		t := tallies[kind]
 		n.logging.Always.Info("imported from the database of "+n.previousBroker(), "node", n.name, "kind", kind, "count", t.Here, "skipped", t.Kept)

@@ -52,7 +52,7 @@ func (n *Node) applyPasswordFile(ctx context.Context, previous *config.Config) e
 		n.conf.passwordsSince.Store(new(time.Now()))
 	}
 	n.noteRemovedUsers(previous)
-	signal(n.acl.reloaded)
+	signal(n.conf.reloaded)
 	n.releaseFileUsers(previous)
 	return n.engine.RecheckLogins(context.WithoutCancel(ctx))
 }

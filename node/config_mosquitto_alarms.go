@@ -38,7 +38,7 @@ func (n *Node) followMosquittoFiles(ctx context.Context) {
 		select {
 		case <-users:
 		case <-rules:
-		case <-n.acl.reloaded:
+		case <-n.conf.reloaded:
 		case <-ctx.Done():
 			return
 		}
@@ -56,7 +56,7 @@ func (n *Node) reportReplacedACLFile() {
 // reportHiddenUsers names the stored users that the password file hides, and those that it has hidden or that were imported, and whose
 // password is unchanged. before and the result are the content of datadir.HiddenUsersFile.
 func (n *Node) reportHiddenUsers(before map[string]string) map[string]string {
-	file, view := enforcer{n}.PasswordFile(), n.meta.View()
+	file, view := enforcer{n.access, n}.PasswordFile(), n.meta.View()
 	saltOf := func(name string) (string, bool) {
 		c, isStored := view.Credential("auth_username", name)
 		return fmt.Sprintf("%x", c.Salt), isStored

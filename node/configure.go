@@ -20,6 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
+	"github.com/lacewing-mqtt/lacewing/node/internal/enforce"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -41,6 +42,7 @@ type configState struct {
 	loadID string
 
 	fileUsersMu    sync.RWMutex              // held to read FileUsers of the loaded configuration; see releaseFileUsers
+	reloaded       chan struct{}             // signals that mosquitto's files were reloaded
 	passwordsSince atomic.Pointer[time.Time] // when a reload has added a password file, or nil
 	removedUsers   sync.Map                  // its keys are the users that a reload has removed from that file
 
@@ -174,17 +176,17 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 		return fmt.Errorf("apply configuration: %w", err)
 	}
 	aclChanged := old.Path(config.ACLFileKey) != next.Path(config.ACLFileKey)
-	var oldRules *ruleSet
+	var restoreRules func()
 	if aclChanged {
 		var err error
-		if oldRules, err = n.acl.load(next.Path(config.ACLFileKey)); err != nil {
+		if restoreRules, err = n.access.SwitchFile(next.Path(config.ACLFileKey)); err != nil {
 			return fmt.Errorf("apply configuration: %w", err)
 		}
 	}
 	if err := refresh(ctx, next); err != nil {
 		err = fmt.Errorf("apply configuration: %w", err)
 		if aclChanged {
-			n.acl.current.Store(oldRules)
+			restoreRules()
 		}
 		return errors.Join(err, refresh(ctx, old))
 	}
@@ -207,10 +209,10 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 		n.mgmt.services.Events.Configure()
 		n.mgmt.services.Streams.Reconfigured()
 	}
-	n.reviseAccess()
+	n.access.Revise()
 	if aclChanged {
 		n.engine.CleanACLAll()
-		n.logACL()
+		n.access.LogRules()
 	}
 	n.listeners.Configure(next)
 	n.engine.Scheduler().Notify()
@@ -253,7 +255,7 @@ func (n *Node) ReloadConfig(ctx context.Context) error {
 		err = errors.Join(err, n.createDefaultUsers(ctx), n.plugins.Sync(ctx)) // a new user may load its plugin
 		err = errors.Join(err, n.applyPasswordFile(ctx, before))
 		if n.Config().Mosquitto() != nil {
-			err = errors.Join(err, n.recheckSubscriptions(ctx))
+			err = errors.Join(err, n.access.RecheckSubscriptions(ctx))
 		}
 	}
 	return err
@@ -336,7 +338,7 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 		var err error
 		switch w {
 		case "acl":
-			if err = n.ReloadACL(ctx); errors.Is(err, errNoACLFile) && len(what) > 1 {
+			if err = n.ReloadACL(ctx); errors.Is(err, enforce.ErrNoFile) && len(what) > 1 {
 				continue
 			}
 		case "certificates":

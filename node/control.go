@@ -72,8 +72,8 @@ func (n controlled) lacksQuorum() bool {
 
 // ACLFile implements control.Node.
 func (n controlled) ACLFile() api.AclFile {
-	set := n.acl.current.Load()
-	return api.AclFile{File: set.file, Rules: set.Len()}
+	set := n.access.LoadedFile()
+	return api.AclFile{File: set.File, Rules: set.Len()}
 }
 
 // Memory implements control.Node.

@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+	"github.com/lacewing-mqtt/lacewing/plugins/reloader"
 )
 
 // crlInterval is how often CRL files are checked for changes. Unlike other files they are watched without the reloader
@@ -29,7 +30,7 @@ func (n *Node) followCRLs(ctx context.Context) {
 			}
 		}
 		for _, c := range all {
-			if stamp := stampFiles(c.File, c.CAFile); stamp != seen[c.Key] {
+			if stamp := reloader.Stamp(c.File, c.CAFile); stamp != seen[c.Key] {
 				seen[c.Key] = stamp
 				_ = n.reloadCRL(ctx, c) // it raises an alarm
 				if date := c.Lists().Postdated(); !date.IsZero() {

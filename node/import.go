@@ -8,6 +8,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
+	"github.com/lacewing-mqtt/lacewing/node/internal/enforce"
 )
 
 // importHost adapts a Node to imports.Host.
@@ -29,7 +30,7 @@ func (h importHost) CheckReady() error {
 
 func (importHost) CheckConfig(cfg *config.Config, aclFile string) error {
 	all := engineSettings(cfg)
-	_, err := parseACLFile(aclFile)
+	_, err := enforce.ReadFile(aclFile)
 	err = errors.Join(all.Validate(), err)
 	for _, z := range zones(cfg) {
 		err = errors.Join(err, z.Validate())

@@ -43,9 +43,6 @@ func (n *Node) isJoining() bool {
 // IsJoining implements settings.Host.
 func (n controlled) IsJoining() bool { return n.isJoining() }
 
-// IsInheriting implements access.Enforcer.
-func (e enforcer) IsInheriting() bool { return e.n.gate.Has(gate.Inheriting) }
-
 // JoinNotes implements settings.Host.
 func (n controlled) JoinNotes() []byte {
 	notes, err := os.ReadFile(n.data.File(datadir.NewcomerFile))
@@ -123,10 +120,10 @@ func (n *Node) tryInherit(ctx context.Context, apply func(context.Context)) (err
 			return err
 		}
 	}
-	if err := n.requireACLRules(ctx); err != nil {
+	if err := n.access.RequireRules(ctx, n.mgmt.services.Access.AccessRules); err != nil {
 		return err
 	}
-	n.reviseAccess() // the members may use an ACL file
+	n.access.Revise() // the members may use an ACL file
 	apply(ctx)
 	return errors.Join(n.deleteParting(), n.setJoining(false))
 }

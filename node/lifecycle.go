@@ -117,3 +117,10 @@ func isClosed(c <-chan struct{}) bool {
 		return false
 	}
 }
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

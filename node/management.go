@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/dashboard"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -85,7 +84,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Cluster:    c,
 		Accounts:   accounts.New(c),
 		Audit:      auditlog.New(c, n.data.File(datadir.AuditFile)),
-		Access:     access.New(c, enforcer{n}),
+		Access:     access.New(c, enforcer{n.access, n}),
 		Bans:       access.NewBans(c),
 		Nodes:      nodes.New(c, (*members)(n), controlled{n}),
 		Settings:   settings.New(c, controlled{n}),
@@ -96,7 +95,11 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Backups: backup.New(backup.Options{
 			Cluster: c, Home: n.homeID(), Release: n.release, Dir: n.data.Path,
 			Guest: n.guestEngine, Refresh: n.applyRestored, RejectClients: n.rejectDuringRestore,
-			ACLFile: n.acl.fileInEffect, ReloadACLFile: func() error { return n.acl.reload(n.Config().Path(config.ACLFileKey)) },
+			ACLFile: func() (path string, text []byte) {
+				set := n.access.RulesInEffect()
+				return set.File, set.Text
+			},
+			ReloadACLFile:   n.access.ReloadFile,
 			UpgradeSettings: n.listUpgradeSettings, RestoreUpgradeSettings: n.addUpgradeSettings,
 			MemoryRoom: n.memory.RoomWhenEmpty, CopiesBytes: n.copiesBytes, ProgressLog: n.logging.Always,
 		}),
@@ -123,8 +126,8 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 		Engine: n.engine, Config: n.Config, Monitor: s.Monitor, Status: n.status, IsTiebreaker: n.IsTiebreaker(),
 		Dir: n.data.Path, MemoryLimit: int64(n.memory.Limit()), Descriptors: n.limits.Descriptors, CopiesBytes: n.copiesBytes,
 		DefaultPassword: s.Accounts.DefaultPassword, Listeners: n.clientListeners, Certificates: controlled{n}.Certificates, Overrides: controlled{n}.Overrides,
-		Risks: n.findRisks, Rules: n.acl.chain, RackRisk: n.replicator.DescribeRackRisk, AccessDifferences: access.ReportDifferences,
-		TrustedNetworks: func() []netip.Prefix { return n.acl.inEffect().TrustedNetworks() },
+		Risks: n.findRisks, Rules: n.access.Chain, RackRisk: n.replicator.DescribeRackRisk, AccessDifferences: access.ReportDifferences,
+		TrustedNetworks: func() []netip.Prefix { return n.access.RulesInEffect().TrustedNetworks() },
 	}, c)
 	s.Clients = clients.New(c, s.Monitor, s.Bans)
 	s.Publisher = clients.NewPublisher(c)

@@ -22,7 +22,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/internal/configured"
@@ -31,6 +30,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
+	"github.com/lacewing-mqtt/lacewing/node/internal/enforce"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
@@ -109,7 +109,7 @@ type Node struct {
 	engine       *engine.Engine
 	driver       *transport.Driver
 	listeners    *listen.Set
-	acl          accessRules
+	access       *enforce.Enforcer
 	crls         certs.CRLs
 	acme         *autotls.Manager // nil unless acme.domains is set
 	gate         gate.Gate
@@ -160,7 +160,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	}
 	n := &Node{
 		name: o.Config.String("node.name"), release: cmp.Or(o.Release, "dev"), limits: host.ReadLimits(),
-		data: data, literalCookie: literalCookie, conf: configState{load: o.Load, file: o.ConfigFile},
+		data: data, literalCookie: literalCookie, conf: configState{load: o.Load, file: o.ConfigFile, reloaded: make(chan struct{}, 1)},
 		logging: logging.New(o.Config, o.Logger, o.Output), extraPlugins: o.Plugins, sockets: o.Sockets, fs: o.FS, clockOffset: o.ClockOffset,
 	}
 	n.log = n.logging.Log.With("node", n.name)
@@ -292,9 +292,9 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 		return asStartError(err)
 	}
 	close(n.configured)
-	n.reviseAccess()                 // the plugins may differ from those of the last run
+	n.access.Revise()                // the plugins may differ from those of the last run
 	n.engine.ReportLostConnections() // the plugins see these events before any client reconnects
-	n.background.Go(func() { n.followGroups(background) })
+	n.background.Go(func() { n.access.FollowGroups(background) })
 	// The retainer plugin must be running first, because some of the first $SYS messages are retained.
 	n.background.Go(func() {
 		if err := n.engine.Run(background); err != nil && background.Err() == nil {
@@ -356,7 +356,11 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if n.acme != nil {
 		n.background.Go(func() { n.acme.Run(background) })
 	}
-	n.followAccess(background)
+	n.background.Go(func() { n.access.Run(background) })
+	n.background.Go(func() { enforce.Follow(background, n.meta, raftstore.Members, n.applyLevel) })
+	n.background.Go(func() { n.followMosquittoFiles(background) })
+	n.background.Go(func() { n.followCRLs(background) })
+	n.background.Go(func() { n.followCertificates(background) })
 	return nil
 }
 
@@ -386,10 +390,10 @@ const tombstoneShare, readAheadShare = 16, 16
 func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	cfg := n.Config()
 	s := engineSettings(cfg)
-	if err := n.loadACLFile(); err != nil {
+	var err error
+	if n.access, err = n.newEnforcer(); err != nil {
 		return err
 	}
-	var err error
 	clock := n.clockOptions(ctx)
 	load := n.beginLoad(ctx)
 	n.engine, err = engine.New(engine.Options{
@@ -415,12 +419,15 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	if n.cluster != nil {
 		n.cluster.SetAlarms(n.engine.Alarms())
 	}
-	n.engine.AddAuthorizer(access.Authorizer, -1, &n.acl) // checked after the authorizers of plugins
 	n.engine.SetLoginAdvice(n.adviseOnLogins)
 	n.engine.SetBanCheck(n.banned)
 	n.engine.SetFoldedBanCheck(n.bannedFolded)
 	n.enforceState()
-	n.startAccess()
+	n.engine.SetLoginCheck(n.checkLogin)
+	n.engine.SetWillCheck(n.checkWill)
+	n.engine.SetDemotionCheck(n.isDemoted)
+	n.applyLevel()
+	n.access.Attach(n.engine)
 	driver := transport.Options{
 		Logger: n.log, Loops: cfg.Int("node.event_loops"), Network: n.sockets,
 		ReserveFiles: n.reservedDescriptors(), MaxHandshakes: handshakeLimit(n.startMemory), MemoryLimit: n.startMemory,

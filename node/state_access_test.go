@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 func TestEveryStateEndsAWithdrawnRight(t *testing.T) {
@@ -102,7 +103,8 @@ func TestEveryStateEndsAWithdrawnRight(t *testing.T) {
 		n.gate.Set(c, nil)
 	}
 	t.Run("rules that cannot be read", func(t *testing.T) {
-		n.acl.cluster.Store(newACLStandIn(errors.New("a reason")))
+		testkit.Must(t, n.meta.PutAccessRules(t.Context(), raftstore.AccessVersion{Number: 1, Rules: 1, Text: []byte("{of a later release}.")}))
+		n.access.ApplyRules()
 		withdraw(t, true, false)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
+	"github.com/lacewing-mqtt/lacewing/node/internal/enforce"
 	"github.com/lacewing-mqtt/lacewing/node/internal/upgrade"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -42,7 +43,7 @@ func (n *Node) accessOf(base *config.Config) upgrade.Access {
 	a.RunsScripts = slices.Contains(runtime.Running, luahook.Name)
 	if latest, inUse := view.AccessRules(); inUse {
 		a.Rules, _ = acl.Parse("cluster rules", bytes.NewReader(latest.Text))
-	} else if set, err := parseACLFile(a.Config.Path(config.ACLFileKey)); err == nil && set.file != "" {
+	} else if set, err := enforce.ReadFile(a.Config.Path(config.ACLFileKey)); err == nil && set.File != "" {
 		a.Rules = set.Rules
 	}
 	view.EachAccessList(0, func(l *raftstore.AccessList) bool {

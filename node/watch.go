@@ -3,28 +3,22 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"strings"
 	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+	"github.com/lacewing-mqtt/lacewing/node/internal/enforce"
 	"github.com/lacewing-mqtt/lacewing/plugins/reloader"
 )
 
 // watchedFiles returns the files that the reloader plugin polls for changes.
 func (n *Node) watchedFiles() []reloader.File {
 	files := []reloader.File{{
-		Name: "ACL file " + n.Config().String(config.ACLFileKey),
-		Changed: func() string {
-			if n.acl.cluster.Load() != nil { // the file is not in use
-				return ""
-			}
-			return n.acl.changed(n.Config().Path(config.ACLFileKey))
-		},
-		Reload: n.ReloadACL,
+		Name:    "ACL file " + n.Config().String(config.ACLFileKey),
+		Changed: n.access.FileChange,
+		Reload:  n.ReloadACL,
 	}}
 	if c := &n.conf; c.file != "" && c.load != nil {
 		files = append(files, c.stamps.watch("configuration file "+c.file, n.ReloadConfig, c.file))
@@ -47,7 +41,7 @@ func (n *Node) watchedCertificates() (files []reloader.File) {
 // signal, a renewal hook or the reloader plugin has started. It returns err.
 func (n *Node) reportReload(subject string, err error) error {
 	switch {
-	case err == nil || errors.Is(err, errNoACLFile):
+	case err == nil || errors.Is(err, enforce.ErrNoFile):
 		n.engine.Alarms().Clear(alarm.ReloadFailed.IDFor(subject))
 	case errors.Is(err, certs.ErrNewCA): // the files need no fix
 		n.engine.Alarms().Update(alarm.ReloadFailed.NewFor(subject, err.Error()))
@@ -70,23 +64,6 @@ func (n *Node) EditedConfigFile() string {
 	return n.conf.file
 }
 
-// stampFiles returns a string that identifies the current version of some files. It changes when a file is rewritten,
-// replaced, created or removed, or when a symbolic link gets a new target. Empty names are skipped.
-func stampFiles(names ...string) string {
-	var out strings.Builder
-	for _, name := range names {
-		if name == "" {
-			continue
-		}
-		fmt.Fprintf(&out, "%q", name)
-		if info, err := os.Stat(name); err == nil {
-			fmt.Fprintf(&out, " %d %d", info.Size(), info.ModTime().UnixNano())
-		}
-		out.WriteByte('\n')
-	}
-	return out.String()
-}
-
 // stamps remembers which version of each group of files is loaded.
 type stamps struct{ loaded sync.Map } // name of the group to its stamp
 
@@ -96,14 +73,14 @@ func (s *stamps) watch(group string, reload func(context.Context) error, names .
 	return reloader.File{
 		Name: group,
 		Changed: func() string {
-			now := stampFiles(names...)
+			now := reloader.Stamp(names...)
 			if loaded, _ := s.loaded.LoadOrStore(group, now); loaded != now {
 				return now
 			}
 			return ""
 		},
 		Reload: func(ctx context.Context) error {
-			before := stampFiles(names...) // so that a change during the reload is noticed
+			before := reloader.Stamp(names...) // so that a change during the reload is noticed
 			if err := reload(ctx); err != nil {
 				return err
 			}

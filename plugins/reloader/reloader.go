@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -153,3 +154,20 @@ func (r *reloader) appendLog(line string) (err error) {
 }
 
 var _ plugins.Plugin = (*reloader)(nil)
+
+// Stamp returns a string that identifies the current version of some files. It changes when a file is rewritten,
+// replaced, created or removed, or when a symbolic link gets a new target. Empty names are skipped.
+func Stamp(names ...string) string {
+	var out strings.Builder
+	for _, name := range names {
+		if name == "" {
+			continue
+		}
+		fmt.Fprintf(&out, "%q", name)
+		if info, err := os.Stat(name); err == nil {
+			fmt.Fprintf(&out, " %d %d", info.Size(), info.ModTime().UnixNano())
+		}
+		out.WriteByte('\n')
+	}
+	return out.String()
+}

@@ -3,34 +3,14 @@ package node
 import (
 	"context"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // This file sizes the queues on disk, and reports on them.
 
-// queueMemoryBytes returns the value of store.queue_memory for a node with the given memory limit, which may be 0. Messages in
-// memory are in the journal, whose garbage would otherwise fill a small store or a small disk.
-func (n *Node) queueMemoryBytes(cfg *config.Config, memoryLimit uint64) int64 {
-	bytes := cfg.Bytes("store.queue_memory")
-	if !cfg.IsAuto("store.queue_memory") {
-		return bytes
-	}
-	if memoryLimit > 0 {
-		bytes = int64(min(uint64(bytes), memoryLimit/16)) // with its buffers and an adoption, paging takes four times the budget
-	}
-	_, diskSize := n.diskSpace()
-	for _, limit := range []int64{n.leastStoreShare(cfg, n.journalsOnDisk()), diskSize} {
-		if limit > 0 {
-			bytes = min(bytes, limit/32)
-		}
-	}
-	return bytes
-}
-
 // followQueueMemory resizes the engine's budget for queues with the memory limit and the cluster.
-func (n *Node) followQueueMemory(ctx context.Context, cfg *config.Config) {
+func (n *Node) followQueueMemory(ctx context.Context) {
 	for {
 		changed := n.meta.Watch(raftstore.Members)
 		n.engine.Backlog().SetMemory(n.queueMemory)
@@ -41,7 +21,7 @@ func (n *Node) followQueueMemory(ctx context.Context, cfg *config.Config) {
 		case <-ctx.Done():
 			return
 		}
-		n.queueMemory = n.queueMemoryBytes(cfg, n.memory.Limit())
+		n.queueMemory = n.storeLimit.QueueMemory(n.memory.Limit())
 	}
 }
 

@@ -95,7 +95,7 @@ func (n controlled) RemoveImported(ctx context.Context, isSelected func(key stri
 
 // AutoSizes implements settings.Host.
 func (n controlled) AutoSizes() map[string]int64 {
-	return map[string]int64{"store.max_bytes": n.storeLimit.current.Load(), "store.queue_memory": n.engine.Backlog().Stats().Memory}
+	return map[string]int64{"store.max_bytes": n.storeLimit.Current(), "store.queue_memory": n.engine.Backlog().Stats().Memory}
 }
 
 // ConfiguredListeners implements nodes.Listeners.

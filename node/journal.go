@@ -5,13 +5,17 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
+	"strconv"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
+	"github.com/lacewing-mqtt/lacewing/node/internal/storelimit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // StoreDir is the subdirectory of the data directory that holds persisted sessions and messages.
@@ -42,7 +46,8 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 		Logger:       n.log,
 		FS:           n.fs,
 	}
-	n.limitStore(cfg, &o)
+	n.storeLimit = n.newStoreLimit(cfg)
+	n.storeLimit.Configure(&o)
 	if change != nil {
 		change(&o)
 	}
@@ -86,4 +91,30 @@ func (n *Node) openJournal(ctx context.Context, cfg *config.Config, change func(
 		n.log.Warn("store.durability = off: a power failure can lose any acknowledged message")
 	}
 	return nil
+}
+
+func (n *Node) newStoreLimit(cfg *config.Config) *storelimit.Limit {
+	return storelimit.New(storelimit.Options{
+		Config: cfg, Dir: n.data, FS: n.fs, Log: n.log, Journals: n.journalsOnDisk, CopiesBytes: n.copiesBytes,
+		ShareOfCopies: func() int64 {
+			if n.replicator == nil {
+				return math.MaxInt64
+			}
+			return n.replicator.DiskShareOfCopies()
+		},
+		MemoryLimit:  func() uint64 { return n.memory.Limit() }, // n.memory is set later
+		WatchMembers: func() <-chan struct{} { return n.meta.Watch(raftstore.Members) },
+	})
+}
+
+// journalsOnDisk returns how many journals share the disk: this node's own, and the copies for other nodes.
+func (n *Node) journalsOnDisk() int64 {
+	if n.cluster == nil {
+		return 1
+	}
+	copies, err := strconv.Atoi(n.replicationSettings().Copies)
+	if err != nil {
+		copies = min(len(n.meta.Members()), 5)
+	}
+	return int64(max(copies, 1))
 }

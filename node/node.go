@@ -34,6 +34,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
+	"github.com/lacewing-mqtt/lacewing/node/internal/storelimit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -133,7 +134,7 @@ type Node struct {
 	ownDescriptors atomic.Int64 // the descriptors that no client was using at the start
 	startMemory    uint64       // the memory limit at the start; 0 if unknown
 	queueMemory    int64        // the value of store.queue_memory
-	storeLimit     storeLimit
+	storeLimit     *storelimit.Limit
 	liveness       liveness
 
 	closedListeners closedListeners
@@ -254,7 +255,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.openJournal(ctx, cfg, storeOptions); err != nil {
 		return err
 	}
-	n.queueMemory = n.queueMemoryBytes(cfg, memoryLimit)
+	n.queueMemory = n.storeLimit.QueueMemory(memoryLimit)
 	// The engine restores the sessions before any client can connect.
 	if err := n.startEngine(ctx, memoryLimit); err != nil {
 		return err
@@ -262,13 +263,14 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	n.logging.FollowConnections(n.engine)
 	n.memory = host.NewMemoryGuard(n.engine, n.memoryLimit.Apply)
 	n.memory.MayRest = !n.isEmbedded && n.sockets == nil // a simulation also shares its process
-	n.startStoreLimit(background, cfg)
+	n.storeLimit.Start(n.engine)
+	n.background.Go(func() { n.storeLimit.Run(background) })
 	n.reportRejected(rejected)
 	n.reportLiteralCookie(n.literalCookie)
 	if err := n.reviewDiscovery(ctx); err != nil {
 		return err
 	}
-	n.background.Go(func() { n.followQueueMemory(background, cfg) })
+	n.background.Go(func() { n.followQueueMemory(background) })
 	n.background.Go(func() { n.memory.Run(background) })
 	n.reportRecovery(background)
 	n.background.Go(func() { n.reportLostSecrets(background) })

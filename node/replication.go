@@ -72,7 +72,7 @@ func (n *Node) capacity() api.PeerCapacity {
 	k := api.PeerCapacity{
 		MemoryLimit: int64(n.memory.Limit()), MemoryUsed: live, MemoryLoad: max(live-host.IdleMemory-n.engine.RetainedMemory(), 0),
 		Descriptors: connections(n.connections(), n.maxConnections()), Listeners: map[string]api.PeerPool{},
-		DiskShare: n.storeLimit.diskShare.Load(),
+		DiskShare: n.storeLimit.DiskShare(),
 	}
 	var isLimited bool
 	if k.Store.Load, k.Store.Room, isLimited = n.engine.Backlog().FailoverSpace(); !isLimited {

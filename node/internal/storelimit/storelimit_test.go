@@ -1,4 +1,4 @@
-package node
+package storelimit
 
 import (
 	"math/rand/v2"
@@ -60,9 +60,9 @@ func (d disks) Space(dir string) (free, size int64, err error) {
 
 // A lower limit than that of earlier releases would drop queued messages at the upgrade.
 func TestStoreOnASmallDiskOfItsOwnKeepsItsLimit(t *testing.T) {
-	n := &Node{data: datadir.Dir{Path: t.TempDir()}}
-	n.fs = disks{sizes: map[string]int64{n.data.Path: 250 << 30, n.data.File(StoreDir): 2 << 30}}
-	if _, size := n.diskSpace(); size != 250<<30 {
+	dir := datadir.Dir{Path: t.TempDir()}
+	l := New(Options{Dir: dir, FS: disks{sizes: map[string]int64{dir.Path: 250 << 30, dir.File(datadir.StoreDir): 2 << 30}}})
+	if _, size := l.diskSpace(); size != 250<<30 {
 		t.Errorf("the limit follows a disk of %d GB, want that of the data directory", size>>30)
 	}
 }

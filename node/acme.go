@@ -4,25 +4,32 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"log/slog"
 	"slices"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 )
 
-// loadACME sets n.acme if acme.domains is set. It precedes the listeners, so that they start with the stored certificates.
-func (n *Node) loadACME(always *slog.Logger) (err error) {
-	s := autotls.ReadSettings(n.Config())
-	if len(s.Domains) == 0 {
-		return nil
+// loadACME returns nil unless acme.domains is set in cfg, whose keys it adds to o.
+func loadACME(cfg *config.Config, o autotls.Options) (*autotls.Manager, error) {
+	if o.Settings = autotls.ReadSettings(cfg); len(o.Domains) == 0 {
+		return nil, nil
 	}
-	n.acme, err = autotls.New(autotls.Options{Settings: s, Store: n.meta, Gate: &n.gate, Log: n.log, Always: always, Install: n.installIssued, Report: n.reportACME})
+	m, err := autotls.New(o)
 	if err != nil {
-		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
+		return nil, &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 	}
-	return nil
+	return m, nil
+}
+
+// startACME precedes the listeners, so that they start with the stored certificates.
+func (n *Node) startACME() (err error) {
+	n.acme, err = loadACME(n.Config(), autotls.Options{
+		Store: n.meta, Gate: &n.gate, Log: n.log, Always: n.logging.Always.With("node", n.name), Install: n.installIssued, Report: n.reportACME,
+	})
+	return err
 }
 
 // openChallengeListener opens acme.listener if it is needed.

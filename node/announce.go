@@ -50,7 +50,7 @@ func (n *Node) announce() {
 // announceFiles logs the configuration file and the ACL file in use, and warns about other files
 // that an operator may wrongly believe to be in use.
 func (n *Node) announceFiles() {
-	log, file := n.logging.Always, n.conf.base.Load().File()
+	log, file := n.logging.Always, n.layers.base.Load().File()
 	switch _, err := os.Stat(file); {
 	case file == "":
 		log.Info("no configuration file: using defaults, environment variables and flags")

@@ -62,7 +62,7 @@ func (n *Node) reportRejected(err error) {
 
 // closeIfOutdated closes a node that has rejected stored settings, if they change who gets in.
 func (n *Node) closeIfOutdated(rejected error) {
-	all := n.authPlugins()
+	all := n.layers.authPlugins()
 	running, stored := n.Config().Policy(all), controlled{n}.StoredConfig().Policy(all)
 	for _, w := range append(running.Weaker(stored), stored.Weaker(running)...) {
 		if w.Row.DecidesAccess(nil) || w.Key == config.ACLFileKey || n.plugins.Protects(w.Row.Plugin) {

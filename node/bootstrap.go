@@ -115,8 +115,8 @@ func (n *Node) applyRestored(ctx context.Context) (notes []string, err error) {
 	if err == nil {
 		err = n.access.CheckFileIsPresent()
 	}
-	err = errors.Join(addressErr, err, n.convertMetadata(ctx), n.credentials.Forget())
-	if keysErr := n.applyAPIKeys(ctx); keysErr != nil {
+	err = errors.Join(addressErr, err, n.layers.convertMetadata(ctx), n.credentials.Forget())
+	if keysErr := (defaultUsers{n.layers, n.credentials}).applyAPIKeys(ctx); keysErr != nil {
 		n.log.Error("cannot apply the file of API keys after the restore: the keys of the backup are in effect", "err", keysErr)
 	}
 	return append(notes, n.importUsersAfterRestore(ctx)...), err

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -88,16 +89,24 @@ func builtin(extra ...plugins.Descriptor) []plugins.Descriptor {
 	})
 }
 
-// pluginDescriptors returns all plugins in start order: authentication first, the HTTP listeners last.
-func (n *Node) pluginDescriptors() []plugins.Descriptor {
-	return slices.Concat(builtin(n.extraPlugins...), n.extraPlugins, []plugins.Descriptor{
-		reloader.Descriptor(n.watchedFiles, n.data.Path),
-		statsd.Descriptor(n.pushedMetrics),
+// pluginHooks are what the last built-in plugins need of a node. Only a plugin that has been created calls them.
+type pluginHooks struct {
+	dataDir       string
+	watchedFiles  func() []reloader.File
+	pushedMetrics func(context.Context) ([]byte, error)
+	newHTTP       func(name string, kind impl.Kind) plugins.Plugin
+}
+
+// describePlugins returns all plugins in start order: authentication first, the HTTP listeners last.
+func describePlugins(extra []plugins.Descriptor, h pluginHooks) []plugins.Descriptor {
+	return slices.Concat(builtin(extra...), extra, []plugins.Descriptor{
+		reloader.Descriptor(h.watchedFiles, h.dataDir),
+		statsd.Descriptor(h.pushedMetrics),
 		{
 			Name:        "management",
 			Description: "EMQ X Management API and CLI",
 			Default:     true,
-			New:         func() plugins.Plugin { return n.listeners.HTTPPlugin("management", n.httpHandler(impl.API)) },
+			New:         func() plugins.Plugin { return h.newHTTP("management", impl.API) },
 
 			NoAccessControl: true,
 		},
@@ -105,7 +114,7 @@ func (n *Node) pluginDescriptors() []plugins.Descriptor {
 			Name:        "dashboard",
 			Description: "EMQ X Web Dashboard",
 			Default:     true,
-			New:         func() plugins.Plugin { return n.listeners.HTTPPlugin("dashboard", n.httpHandler(impl.Dashboard)) },
+			New:         func() plugins.Plugin { return h.newHTTP("dashboard", impl.Dashboard) },
 
 			NoAccessControl: true,
 		},

@@ -23,7 +23,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/enforce"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
-	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -46,12 +45,11 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 		return nil, fmt.Errorf("cannot check the configuration: %w", err)
 	}
 	realPaths := strings.NewReplacer(startup.Absolute(dir), startup.Absolute(cfg.String("node.data_dir")))
-	c := &checker{node: &Node{name: cfg.String("node.name"), data: datadir.Dir{Path: dir}, log: logging.NewWarningLogger(replacingWriter{warnings, realPaths})}, cfg: cfg, faulty: map[string]bool{}}
-	c.service = host.PackagedService(cfg.File())
-	c.node.conf.current.Store(cfg)
-	c.node.logging = &logging.Loggers{Log: c.node.log, Always: c.node.log}
-	c.certs = certs.Source{Dir: c.node.data.File(datadir.CertsDir), Host: c.node.hostname(), Log: c.node.log, Always: c.node.log}
-	c.node.listeners = listen.New(listen.Options{Config: c.node.Config, Log: c.node.log, Serving: func() error { return errStarting }})
+	name, log := cfg.String("node.name"), logging.NewWarningLogger(replacingWriter{warnings, realPaths})
+	c := &checker{log: log, cfg: cfg, faulty: map[string]bool{}, service: host.PackagedService(cfg.File())}
+	c.layers = &configLayers{node: name, data: datadir.Dir{Path: dir}, log: log, always: log, plugins: describePlugins(nil, pluginHooks{dataDir: dir})}
+	c.layers.setLoaded(cfg)
+	c.certs = certs.Source{Dir: c.layers.data.File(datadir.CertsDir), Host: hostOf(name), Log: log, Always: log}
 	for _, err := range faults {
 		c.add(&StartError{What: "invalid configuration", Err: err, Code: ExitConfig})
 		if f, ok := errors.AsType[*config.Fault](err); ok {
@@ -60,10 +58,10 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 		}
 	}
 	for _, notice := range cfg.Notices() {
-		c.node.log.Warn("check the configuration", "detail", notice)
+		c.log.Warn("check the configuration", "detail", notice)
 	}
 	if data, ok := cfg.Translation().Data.(*imports.StartupData); ok && data.Unreadable != nil {
-		c.node.log.Warn("the node will reject clients until an export of EMQX is imported", "err", data.Unreadable)
+		c.log.Warn("the node will reject clients until an export of EMQX is imported", "err", data.Unreadable)
 	}
 	if err := c.run(ctx); err != nil {
 		return nil, fmt.Errorf("cannot check the configuration: %w", err)
@@ -103,7 +101,9 @@ func makeCheckDir(cfg *config.Config) (string, error) {
 
 // checker is the state of [Check].
 type checker struct {
-	node    *Node          // has only the parts that validation needs, and is never started
+	log     *slog.Logger
+	layers  *configLayers  // with a temporary directory, and metadata there
+	engine  *engine.Engine // has no clients
 	cfg     *config.Config // once the stored values are loaded, it includes them
 	certs   certs.Source
 	stored  *raftstore.Excerpt // nil for a new node, or if it cannot be read
@@ -126,16 +126,16 @@ func (c *checker) add(err error) {
 
 // run makes the checks. Its own error means that it could not.
 func (c *checker) run(ctx context.Context) (err error) {
-	n := c.node
+	layers := c.layers
 	quiet := slog.New(slog.DiscardHandler)
-	if n.meta, err = raftstore.Open(raftstore.Options{Dir: n.data.Path, Logger: quiet}); err != nil {
+	if layers.meta, err = raftstore.Open(raftstore.Options{Dir: layers.data.Path, Logger: quiet}); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, n.meta.Close()) }()
-	if n.engine, err = engine.New(engine.Options{Node: n.name, Logger: quiet}); err != nil {
+	defer func() { err = errors.Join(err, layers.meta.Close()) }()
+	if c.engine, err = engine.New(engine.Options{Node: layers.node, Logger: quiet}); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, n.engine.Close(ctx)) }()
+	defer func() { err = errors.Join(err, c.engine.Close(ctx)) }()
 
 	c.add(streams.CheckConfig(c.cfg))
 	c.add(checkRole(c.cfg))
@@ -143,25 +143,26 @@ func (c *checker) run(ctx context.Context) (err error) {
 	cfg := c.cfg
 	c.checkServiceFiles("")
 	c.checkCluster()
-	c.add(n.loadACME(quiet))
+	_, acmeErr := loadACME(cfg, autotls.Options{Store: layers.meta})
+	c.add(acmeErr)
 	if s := autotls.ReadSettings(cfg); len(s.Domains) > 0 && s.Listener != "" {
 		c.claimAddress("acme.listener", "tcp", s.Listener)
 	}
-	if err := n.createDefaultUsers(ctx); err != nil {
+	if err := (defaultUsers{layers: layers}).create(ctx, false); err != nil {
 		c.errs = append(c.errs, err) // a start has no exit code for some of these either
 	}
 	if set, err := enforce.ReadFile(cfg.Path(config.ACLFileKey)); err != nil {
 		c.add(err)
 	} else {
 		for _, warning := range enforce.Warnings(set, cfg) {
-			n.log.Warn("questionable rule in the ACL file", "detail", warning)
+			c.log.Warn("questionable rule in the ACL file", "detail", warning)
 		}
 	}
-	c.add(n.engine.Configure(engineSettings(cfg)))
-	c.add(n.engine.SetGroupStrategies(groupStrategies(cfg)))
+	c.add(c.engine.Configure(engineSettings(cfg)))
+	c.add(c.engine.SetGroupStrategies(groupStrategies(cfg)))
 	all := zones(cfg)
 	for _, name := range sortedKeys(all) {
-		if err := n.engine.SetZone(name, all[name]); err != nil {
+		if err := c.engine.SetZone(name, all[name]); err != nil {
 			c.add(fmt.Errorf("zone %s: %w", name, err))
 		}
 	}
@@ -173,34 +174,34 @@ func (c *checker) run(ctx context.Context) (err error) {
 
 // loadStored adds the node's stored values to c.cfg, and makes the checks of a start that need them.
 func (c *checker) loadStored(ctx context.Context) {
-	n, dir := c.node, directoryOf(c.cfg)
+	layers, dir := c.layers, directoryOf(c.cfg)
 	isValid := len(c.errs) == 0
 	var err error
 	if c.stored, err = readExcerpt(ctx, c.cfg); c.stored != nil {
-		if err = n.meta.RestoreExcerpt(c.stored); err != nil {
+		if err = layers.meta.RestoreExcerpt(c.stored); err != nil {
 			err = datadir.Dir{Path: dir.Path}.Unusable(err)
 		}
 	}
 	c.add(err)
-	base, kept := n.withKeptSettings(WithDirectorySettings(c.cfg, dir.Path, dir.HasEMQX5Input))
-	n.conf.base.Store(base)
-	cfg, invalid := n.withOverrides(n.overrides())
-	n.warnOverrides(invalid)
-	n.conf.current.Store(cfg)
+	base, kept := layers.withKeptSettings(WithDirectorySettings(c.cfg, dir.Path, dir.HasEMQX5Input))
+	layers.base.Store(base)
+	cfg, invalid := layers.withOverrides(layers.overrides())
+	layers.warnOverrides(invalid)
+	layers.current.Store(cfg)
 	c.cfg = cfg
 	if err != nil || !isValid { // a value that is missing would look like a lost one
 		return
 	}
-	n.logOverrides()
-	c.add(n.findConfigLoss(datadir.Dir{Path: dir.Path}, base))
-	access := n.accessOf(base)
+	layers.logOverrides()
+	c.add(layers.findLoss(datadir.Dir{Path: dir.Path}, base))
+	access := layers.accessOf(base)
 	c.add(asUpgradeChoice(access.Check()))
-	c.add(n.checkRuntimeRestrictions(cfg))
+	c.add(layers.checkRuntimeRestrictions(cfg))
 	for _, advice := range access.Advice() {
-		n.log.Warn("the upgrade changes a default", "detail", advice)
+		c.log.Warn("the upgrade changes a default", "detail", advice)
 	}
 	for _, key := range sortedKeys(kept) {
-		n.log.Warn("the upgrade will store a setting that keeps the earlier behavior", "key", key, "value", kept[key])
+		c.log.Warn("the upgrade will store a setting that keeps the earlier behavior", "key", key, "value", kept[key])
 	}
 }
 
@@ -219,7 +220,7 @@ func (c *checker) checkServiceFiles(plugin string) {
 		switch err := c.service.CheckFile(c.cfg.Path(v.Key)); {
 		case err == nil:
 		case c.service.Customized:
-			c.node.log.Warn("the packaged systemd unit cannot read a file: check that your changes to the unit allow it", "key", v.Key, "err", err)
+			c.log.Warn("the packaged systemd unit cannot read a file: check that your changes to the unit allow it", "key", v.Key, "err", err)
 		default:
 			c.add(fmt.Errorf("%s: %w", v.Key, err))
 		}
@@ -252,8 +253,8 @@ func (c *checker) checkCluster() {
 	if c.stored == nil || !c.stored.IsClustered {
 		c.checkDiscovery()
 	}
-	address, _ := clusterAddress(c.cfg, c.node.hostname())
-	if _, err := cluster.Cookie(c.cfg.Secret("node.cookie").Reveal(), c.node.data.Path, address); err != nil {
+	address, _ := clusterAddress(c.cfg, hostOf(c.layers.node))
+	if _, err := cluster.Cookie(c.cfg.Secret("node.cookie").Reveal(), c.layers.data.Path, address); err != nil {
 		c.add(lacksCookie("cluster port " + address + " is reachable from other machines"))
 	}
 	bundle, err := certs.LoadCluster(c.cfg)

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
@@ -17,20 +20,21 @@ import (
 // checkPlugins checks the plugins that a start would load. A plugin validates its keys as it starts, so each one is
 // started on an engine without clients, with its listeners off, and is stopped at once.
 func (c *checker) checkPlugins(ctx context.Context) error {
-	n := c.node
-	descriptors := n.pluginDescriptors()
+	layers := c.layers
+	listeners := listen.New(listen.Options{Config: layers.current.Load, Log: c.log, Serving: func() error { return errStarting }})
+	descriptors := slices.Clone(layers.plugins)
 	for i, d := range descriptors {
 		descriptors[i].New = func() plugins.Plugin { return trialPlugin{c, d} }
 	}
 	set := plugins.NewSet(plugins.Options{
-		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, States: (*pluginStates)(n),
-		Sockets: func(name string) plugins.Sockets { return trialSockets{n.listeners.PluginSockets(name), c} },
+		Node: layers.node, Engine: c.engine, Store: layers.meta, Logger: c.log, States: &pluginStates{layers.meta, layers.current.Load, func() []admin.Node { return nil }},
+		Sockets: func(name string) plugins.Sockets { return trialSockets{listeners.PluginSockets(name), c} },
 		Lacking: func(names []string) {
-			n.log.Warn("plugins.loaded lists plugins that do not exist in this build; if one is for authentication, the node rejects all clients", "plugins", strings.Join(names, ","))
+			c.log.Warn("plugins.loaded lists plugins that do not exist in this build; if one is for authentication, the node rejects all clients", "plugins", strings.Join(names, ","))
 		},
 	}, descriptors...)
 	for _, ignored := range set.ListIgnoredKeys(c.cfg) {
-		n.log.Warn("check the configuration", "detail", ignored)
+		c.log.Warn("check the configuration", "detail", ignored)
 	}
 	return errors.Join(set.Start(ctx), set.Close(ctx))
 }
@@ -56,8 +60,8 @@ func (t trialPlugin) Start(ctx context.Context, env plugins.Env) error {
 func (trialPlugin) Stop(context.Context) error { return nil }
 
 func (t trialPlugin) try(ctx context.Context, env plugins.Env) error {
-	n, cfg, create := t.checker.node, env.Config, t.New
-	changes, layer := n.overrides(), n.withOverrides
+	layers, cfg, create := t.checker.layers, env.Config, t.New
+	changes, layer := layers.overrides(), layers.withOverrides
 	switch t.Name {
 	case "reloader": // it would write a log
 		return nil
@@ -105,7 +109,7 @@ func (t trialPlugin) try(ctx context.Context, env plugins.Env) error {
 // warn reports problems with which the node would still start and serve.
 func (t trialPlugin) warn(message string, problems []error) {
 	for _, err := range problems {
-		t.checker.node.log.Warn(message, "err", err)
+		t.checker.log.Warn(message, "err", err)
 	}
 }
 

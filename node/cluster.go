@@ -43,7 +43,7 @@ func (n *Node) metadataOptions() raftstore.Options {
 }
 
 func (n *Node) openCluster(cfg *config.Config) error {
-	listen, isConfined := clusterAddress(cfg, n.hostname())
+	listen, isConfined := clusterAddress(cfg, hostOf(n.name))
 	if n.isConfined = isConfined; isConfined {
 		n.logging.Always.Info("cluster port listens only on loopback, because node.cookie is not set", "address", listen, "to_form_a_cluster", openClusterPort)
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
@@ -69,38 +68,6 @@ func (n *Node) recordTranslation() {
 	if err := atomicfile.WriteFile(n.data.File(datadir.TranslationFile), []byte(now+"\n"), 0o600); err != nil {
 		n.log.Error("cannot record whether the configuration of EMQX 5 applies: the next start may decide differently", "err", err)
 	}
-}
-
-// checkRuntimeRestrictions prevents the start if settings of EMQX 5 that nobody has chosen appear on a node that was secured at runtime.
-// The translation checks the other restrictions itself, but it cannot see the metadata.
-func (n *Node) checkRuntimeRestrictions(cfg *config.Config) error {
-	t, view := cfg.Translation(), n.meta.View()
-	if len(t.Unchosen) == 0 {
-		return nil
-	}
-	var found []string
-	for _, w := range cfg.Table().Defaults().Policy(nil).Weaker(cfg.StatedPolicy(nil, config.OriginCluster)) {
-		if !w.IsUnused && !w.Row.IsAdminLogin() {
-			found = append(found, "the runtime value of "+w.Key)
-		}
-	}
-	plugins := view.PluginStates(n.meta.NodeID())
-	for _, name := range sortedKeys(plugins) {
-		if plugins[name] && strings.HasPrefix(name, "auth_") {
-			found = append(found, "the plugin "+name)
-		}
-	}
-	if _, hasRules := view.AccessRules(); hasRules || view.HasAccessLists() {
-		found = append(found, "the stored access rules")
-	}
-	switch {
-	case len(found) == 0:
-	case ReadDirectoryState(cfg.String("node.data_dir")) == Untranslated: // in a check, n.data is temporary
-		return &StartError{What: "invalid configuration", Err: errors.New(t.DescribeConflict(found)), Code: ExitConfig}
-	default: // the restrictions may have been set with the translation in effect, here or on another member
-		n.logNotice(t.DescribeConflict(found))
-	}
-	return nil
 }
 
 // HasImportedDatabase reports whether the node of a data directory no longer needs the database of EMQX 5 or mosquitto.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -38,41 +37,11 @@ type restrictionsRecord struct {
 	LoadID string
 }
 
-// authPlugins returns the authentication plugins of this build, sorted.
-func (n *Node) authPlugins() (names []string) {
-	for _, d := range n.pluginDescriptors() {
-		if !d.NoAccessControl {
-			names = append(names, d.Name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
-// runtimeOf returns what the metadata adds to the loaded configuration base.
-func (n *Node) runtimeOf(base *config.Config) config.Runtime {
-	r := config.Runtime{Overrides: n.overrides()}
-	_, r.HasClusterRules = n.meta.View().AccessRules()
-	for _, t := range n.meta.View().Tenants() {
-		r.TenantZones = append(r.TenantZones, t.Zone)
-	}
-	for _, d := range n.pluginDescriptors() {
-		// A stored state takes precedence over the list of plugins in the configuration.
-		switch isLoaded, isStored := (*pluginStates)(n).Active(d.Name); {
-		case isLoaded, !isStored && d.IsListedIn(base):
-			r.Running = append(r.Running, d.Name)
-		case isStored:
-			r.Unloaded = append(r.Unloaded, d.Name)
-		}
-	}
-	return r
-}
-
-// findConfigLoss returns an error if the loaded configuration base would end a restriction that dir has recorded, although nobody has
+// findLoss returns an error if the loaded configuration base would end a restriction that dir has recorded, although nobody has
 // stated that end, or one that mosquitto's files have gained since their translation.
-func (n *Node) findConfigLoss(dir datadir.Dir, base *config.Config) error {
-	runtime := n.runtimeOf(base)
-	cfg, _ := n.layered(base, runtime.Overrides) // applying the configuration logs the invalid values
+func (c *configLayers) findLoss(dir datadir.Dir, base *config.Config) error {
+	runtime := c.runtimeOf(base)
+	cfg, _ := c.layered(base, runtime.Overrides) // applying the configuration logs the invalid values
 	var losses []config.Loss
 	var ofFile config.Restrictions // what the configuration file restricted
 	// The code is a hash of the records and the losses, so it accepts exactly these losses, and only until the next load.
@@ -88,12 +57,12 @@ func (n *Node) findConfigLoss(dir datadir.Dir, base *config.Config) error {
 		case errors.Is(err, fs.ErrNotExist): // the layer restricted nothing
 		case err == nil:
 			losses = append(losses, was.LostIn(cfg, runtime)...)
-		case base.Restrictions(f.layer, n.authPlugins()).IsEmpty():
+		case base.Restrictions(f.layer, c.authPlugins()).IsEmpty():
 			// The record is unreadable, but its existence shows that the layer restricted something, and now it restricts nothing.
 			what := fmt.Sprintf("unknown restrictions, because %s cannot be read: %v", startup.Absolute(dir.File(f.name)), config.FileError(err))
 			losses = append(losses, config.Loss{What: what, Layer: f.layer})
 		default: // the layer still restricts something, so a loss is not certain
-			n.logging.Always.Warn("cannot read which restrictions the configuration had: check that none is missing", "file", startup.Absolute(dir.File(f.name)), "err", err)
+			c.always.Warn("cannot read which restrictions the configuration had: check that none is missing", "file", startup.Absolute(dir.File(f.name)), "err", err)
 		}
 		if f.layer == config.OriginFile {
 			ofFile = was.Restrictions
@@ -103,18 +72,18 @@ func (n *Node) findConfigLoss(dir datadir.Dir, base *config.Config) error {
 		fmt.Fprintln(sum, l.What)
 	}
 	code := fmt.Sprintf("%.4x", sum.Sum(nil))
-	accepts := func(c *config.Config) bool { return strings.EqualFold(c.String(config.AcceptLossKey), code) }
+	accepts := func(cfg *config.Config) bool { return strings.EqualFold(cfg.String(config.AcceptLossKey), code) }
 	if len(losses) == 0 || accepts(cfg) || accepts(base) { // an old runtime value must not hide a flag or a variable
 		return checkTranslationIsCurrent(dir, base, ofFile)
 	}
 	return errors.New(config.DescribeLosses(losses, ofFile, code))
 }
 
-// checkConfigLoss prevents a start that would end a restriction. It runs before the store opens, so that no session is touched.
-func (n *Node) checkConfigLoss(ctx context.Context) error {
-	err := n.findConfigLoss(n.data, n.LoadedConfig())
-	if err != nil && n.meta.Sync(ctx) { // a command may have stated the end while the node was down
-		err = n.findConfigLoss(n.data, n.LoadedConfig())
+// checkLoss prevents a start that would end a restriction. It runs before the store opens, so that no session is touched.
+func (c *configLayers) checkLoss(ctx context.Context) error {
+	err := c.findLoss(c.data, c.base.Load())
+	if err != nil && c.meta.Sync(ctx) { // a command may have stated the end while the node was down
+		err = c.findLoss(c.data, c.base.Load())
 	}
 	if err != nil {
 		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
@@ -127,7 +96,7 @@ func (n *Node) checkConfigLoss(ctx context.Context) error {
 func (n *Node) confirmLoad() {
 	n.conf.loadID = rand.Text()
 	for _, f := range restrictionsFiles {
-		record := restrictionsRecord{n.LoadedConfig().Restrictions(f.layer, n.authPlugins()), n.conf.loadID}
+		record := restrictionsRecord{n.LoadedConfig().Restrictions(f.layer, n.layers.authPlugins()), n.conf.loadID}
 		if err := record.write(n.data.File(f.name)); err != nil {
 			n.log.Error("cannot record what the configuration restricts: the node may not notice if that is lost", "err", err)
 		}
@@ -157,4 +126,36 @@ func (n *Node) confirmStart(ctx context.Context) {
 		return nil
 	})
 	n.finishTranslation(ctx)
+}
+
+// checkRuntimeRestrictions prevents the start if settings of EMQX 5 that nobody has chosen appear on a node that was secured at runtime.
+// The translation checks the other restrictions itself, but it cannot see the metadata.
+func (c *configLayers) checkRuntimeRestrictions(cfg *config.Config) error {
+	t, view := cfg.Translation(), c.meta.View()
+	if len(t.Unchosen) == 0 {
+		return nil
+	}
+	var found []string
+	for _, w := range cfg.Table().Defaults().Policy(nil).Weaker(cfg.StatedPolicy(nil, config.OriginCluster)) {
+		if !w.IsUnused && !w.Row.IsAdminLogin() {
+			found = append(found, "the runtime value of "+w.Key)
+		}
+	}
+	plugins := view.PluginStates(c.meta.NodeID())
+	for _, name := range sortedKeys(plugins) {
+		if plugins[name] && strings.HasPrefix(name, "auth_") {
+			found = append(found, "the plugin "+name)
+		}
+	}
+	if _, hasRules := view.AccessRules(); hasRules || view.HasAccessLists() {
+		found = append(found, "the stored access rules")
+	}
+	switch {
+	case len(found) == 0:
+	case ReadDirectoryState(cfg.String("node.data_dir")) == Untranslated: // in a check, c.data is temporary
+		return &StartError{What: "invalid configuration", Err: errors.New(t.DescribeConflict(found)), Code: ExitConfig}
+	default: // the restrictions may have been set with the translation in effect, here or on another member
+		c.logNotice(t.DescribeConflict(found))
+	}
+	return nil
 }

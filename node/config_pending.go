@@ -26,7 +26,7 @@ func (n *Node) updatePending() {
 	running, pending := n.Config(), map[string]config.Change{}
 	next := running
 	if n.conf.awaitsRestart != nil {
-		next, _ = n.layered(n.conf.awaitsRestart, n.overrides()) // the reload has logged the invalid values
+		next, _ = n.layers.layered(n.conf.awaitsRestart, n.layers.overrides()) // the reload has logged the invalid values
 	}
 	for _, c := range config.Diff(running, next) {
 		pending[c.Key] = c
@@ -46,7 +46,7 @@ func (n *Node) updatePending() {
 // openings lists the ways in which the configuration running admits more than next does.
 func (n *Node) openings(running, next *config.Config) (found []string) {
 	policyOf := func(cfg *config.Config) config.Policy {
-		return cfg.Policy(slices.DeleteFunc(n.authPlugins(), func(name string) bool { return !n.plugins.IsActive(name) && !cfg.ListsPlugin(name) }))
+		return cfg.Policy(slices.DeleteFunc(n.layers.authPlugins(), func(name string) bool { return !n.plugins.IsActive(name) && !cfg.ListsPlugin(name) }))
 	}
 	for _, w := range policyOf(running).Weaker(policyOf(next)) {
 		if w.IsPlugin {

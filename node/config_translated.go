@@ -49,6 +49,6 @@ func checkTranslationIsCurrent(dir datadir.Dir, base *config.Config, was config.
 // leavesMosquitto reports whether the node has last served with mosquitto's files, and now has others. It must precede confirmLoad.
 func (n *Node) leavesMosquitto() bool {
 	var was restrictionsRecord
-	text, _ := os.ReadFile(n.data.File(restrictionsFiles[0].name)) // findConfigLoss has reported the errors
+	text, _ := os.ReadFile(n.data.File(restrictionsFiles[0].name)) // findLoss has reported the errors
 	return json.Unmarshal(text, &was) == nil && was.IsMosquitto && n.LoadedConfig().Mosquitto() == nil
 }

@@ -15,8 +15,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/imports"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/longlock"
@@ -26,15 +24,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// configState holds the layers of a node's configuration.
+// configState is the state of the changes of a running node's configuration.
 type configState struct {
 	load func() (*config.Config, error) // Options.Load
 	file string                         // Options.ConfigFile
 
-	base    atomic.Pointer[config.Config] // from the file, the environment and flags
-	current atomic.Pointer[config.Config] // base with the replicated layers; the configuration in effect
-	started *config.Config                // the configuration that the node started with
-	// awaitsRestart replaces base at the next start. It is nil unless the last reload was rejected because it needs a
+	started *config.Config // the configuration that the node started with
+	// awaitsRestart replaces the loaded configuration at the next start. It is nil unless the last reload was rejected because it needs a
 	// restart, and is guarded by the lock that plugins.Set.Reconfigure holds.
 	awaitsRestart *config.Config
 	pending       atomic.Pointer[map[string]config.Change] // see Node.Pending
@@ -63,18 +59,18 @@ func (n *Node) loadStoredConfig() (cfg *config.Config, rejected error) {
 	n.conf.replaced = n.meta.Watch(raftstore.Replaced)
 	n.conf.generation = n.meta.View().Generation()
 	n.conf.progress.set(n.currentVersion(), nil)
-	cfg, err := n.withOverrides(n.overrides())
-	n.warnOverrides(err)
+	cfg, err := n.layers.withOverrides(n.layers.overrides())
+	n.layers.warnOverrides(err)
 	if rejected = validateForEngine(cfg); rejected != nil {
-		cfg = controlled{n}.ConfigWith(withoutEngineKeys(n.overrides()))
+		cfg = controlled{n}.ConfigWith(withoutEngineKeys(n.layers.overrides()))
 	}
 	n.conf.started = cfg
 	n.setApplied(cfg)
 	n.logging.Configure(cfg)
 	for _, notice := range cfg.Notices() {
-		n.logNotice(notice)
+		n.layers.logNotice(notice)
 	}
-	n.logOverrides()
+	n.layers.logOverrides()
 	return cfg, rejected
 }
 
@@ -99,60 +95,28 @@ func validateForEngine(cfg *config.Config) error {
 	return engineSettings(cfg).Validate()
 }
 
-// logOverrides reports each runtime value that overrides a different value in the file, regardless of the log level.
-func (n *Node) logOverrides() {
-	for _, o := range n.ownConfig().Overrides() {
-		if o.Conflict {
-			n.logging.Always.Warn("a runtime value overrides the configuration file", "node", n.name, "key", o.Key, "value", o.Value,
-				"ignored", o.FileValue, "source", o.FileSource, "undo", "lacewing ctl config unset "+o.Key)
-		}
-	}
-}
-
-// logNotice reports a setting that does not have the effect its author intended, regardless of the log level.
-func (n *Node) logNotice(notice string) {
-	n.logging.Always.Warn("check the configuration", "node", n.name, "detail", notice)
-}
-
 // Config returns the configuration in effect.
-func (n *Node) Config() *config.Config { return n.conf.current.Load() }
+func (n *Node) Config() *config.Config { return n.layers.current.Load() }
 
 // LoadedConfig returns the configuration from the start or the last reload, without the replicated layers. Use it as
 // Options.Config after [ErrRestart].
-func (n *Node) LoadedConfig() *config.Config { return n.conf.base.Load() }
-
-// overrides reads the replicated layers of the configuration.
-func (n *Node) overrides() config.Overrides {
-	return settings.StoredOverrides(n.meta.View(), n.meta.NodeID())
-}
+func (n *Node) LoadedConfig() *config.Config { return n.layers.base.Load() }
 
 // StoredConfig implements settings.Host.
-func (n controlled) StoredConfig() *config.Config { return n.ConfigWith(n.overrides()) }
+func (n controlled) StoredConfig() *config.Config { return n.ConfigWith(n.layers.overrides()) }
 
 // ConfigWith implements settings.Host.
 func (n controlled) ConfigWith(o config.Overrides) *config.Config {
-	cfg, _ := n.withOverrides(o) // Reconfigure logs the invalid values
+	cfg, _ := n.layers.withOverrides(o) // Reconfigure logs the invalid values
 	return cfg
-}
-
-// withOverrides applies the replicated layers to the configuration that was loaded at the start or the last reload.
-func (n *Node) withOverrides(o config.Overrides) (*config.Config, error) {
-	return n.layered(n.conf.base.Load(), o)
-}
-
-// warnOverrides logs stored values that are no longer valid.
-func (n *Node) warnOverrides(err error) {
-	if err != nil {
-		n.log.Warn("ignoring invalid stored configuration values", "err", strings.ReplaceAll(err.Error(), "\n", "; "))
-	}
 }
 
 // Reconfigure applies the stored configuration and returns when it is in effect. If a component rejects its new
 // values, all components keep the old ones. Listeners only lose access here; applyMetadata opens and updates them.
 func (n *Node) Reconfigure(ctx context.Context) error {
 	return n.plugins.Reconfigure(ctx, func(refresh plugins.Refresh) error {
-		next, err := n.withOverrides(n.overrides())
-		n.warnOverrides(err)
+		next, err := n.layers.withOverrides(n.layers.overrides())
+		n.layers.warnOverrides(err)
 		defer n.updatePending()
 		return n.apply(ctx, next, refresh)
 	})
@@ -227,7 +191,7 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 
 // setApplied records that all components have the configuration cfg.
 func (n *Node) setApplied(cfg *config.Config) {
-	n.conf.current.Store(cfg)
+	n.layers.current.Store(cfg)
 	if n.cluster != nil {
 		n.cluster.Reconfigured()
 	}
@@ -266,9 +230,9 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	if n.reportReload("configuration", err) != nil {
 		return fmt.Errorf("reload the configuration: %w", err)
 	}
-	next, err := n.layered(base, n.overrides())
-	n.warnOverrides(err)
-	if err := n.findConfigLoss(n.data, base); err != nil {
+	next, err := n.layers.layered(base, n.layers.overrides())
+	n.layers.warnOverrides(err)
+	if err := n.layers.findLoss(n.data, base); err != nil {
 		return n.reportReload("configuration", fmt.Errorf("nothing was changed, because %w", err))
 	}
 	var needRestart []string
@@ -292,20 +256,20 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 		n.logging.Always.Warn("some changes need a restart", "node", n.name, "keys", strings.Join(needRestart, ", "))
 		admin.Warn(ctx, "a restart is needed for %s", strings.Join(needRestart, ", "))
 		base = base.WithValuesOf(n.LoadedConfig(), needRestart)
-		next, _ = n.layered(base, n.overrides()) // the invalid values were logged above
+		next, _ = n.layers.layered(base, n.layers.overrides()) // the invalid values were logged above
 	}
 	if err := n.reportReload("configuration", n.applyReloaded(ctx, next, refresh)); err != nil {
 		return err
 	}
-	old := n.conf.base.Swap(base)
+	old := n.layers.base.Swap(base)
 	previous := append(old.Notices(), n.plugins.ListIgnoredKeys(old)...)
 	for _, notice := range append(base.Notices(), n.plugins.ListIgnoredKeys(base)...) {
 		if !slices.Contains(previous, notice) {
-			n.logNotice(notice)
+			n.layers.logNotice(notice)
 			admin.Warn(ctx, "%s", notice)
 		}
 	}
-	n.logOverrides()
+	n.layers.logOverrides()
 	n.confirmLoad()
 	if base.Mosquitto() != nil { // each change of its rules is a new file
 		n.removeTranslatedFiles()
@@ -359,15 +323,4 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 		errs = append(errs, errors.Join(n.applyMetadata(ctx, false)))
 	}
 	return reloaded, errors.Join(errs...)
-}
-
-// layered returns the configuration that base, the replicated layers o and the imported settings make together.
-func (n *Node) layered(base *config.Config, o config.Overrides) (*config.Config, error) {
-	setup, err1 := n.meta.Setup()
-	cfg, err2 := imports.Layer(base, o, setup, n.data.Path)
-	return cfg, errors.Join(err1, err2)
-}
-
-func (n *Node) ownConfig() imports.OwnConfig {
-	return imports.NewOwnConfig(n.conf.base.Load(), n.overrides())
 }

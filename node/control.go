@@ -86,7 +86,7 @@ func (n controlled) CopiesBytes() int64 { return n.copiesBytes() }
 func (n controlled) Effective(ctx context.Context) bool { return n.awaitApplied(ctx) }
 
 // Overrides implements settings.Host.
-func (n controlled) Overrides() []config.Override { return n.ownConfig().Overrides() }
+func (n controlled) Overrides() []config.Override { return n.layers.ownConfig().Overrides() }
 
 // RemoveImported implements settings.Host.
 func (n controlled) RemoveImported(ctx context.Context, isSelected func(key string) bool) (bool, error) {

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
-	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -60,22 +58,34 @@ func (n *Node) shareConfiguredCredentials(ctx context.Context) {
 	})
 }
 
-// createDefaultUsers applies the default admin user, the bootstrap API key and the keys of management.bootstrap_file.
+// createDefaultUsers calls [defaultUsers.create].
 func (n *Node) createDefaultUsers(ctx context.Context) error {
-	if err := n.convertMetadata(ctx); err != nil {
-		return err
-	}
-	if err := n.applyDefaultUser(ctx); err != nil {
-		return err
-	}
-	if n.gate.Has(gate.Outside) { // API keys would count as data of its own, which prevents the rejoin
-		return nil
-	}
-	return n.applyAPIKeys(ctx)
+	return defaultUsers{n.layers, n.credentials}.create(ctx, n.gate.Has(gate.Outside))
 }
 
-func (n *Node) applyDefaultUser(ctx context.Context) error {
-	cfg := n.Config()
+// defaultUsers writes the credentials of a configuration to the metadata.
+type defaultUsers struct {
+	layers *configLayers
+	record *configured.Record // nil only creates what is missing
+}
+
+// create applies the default admin user, the bootstrap API key and the keys of management.bootstrap_file. isOutside says that the node has
+// left its cluster.
+func (d defaultUsers) create(ctx context.Context, isOutside bool) error {
+	if err := d.layers.convertMetadata(ctx); err != nil {
+		return err
+	}
+	if err := d.applyDefaultUser(ctx); err != nil {
+		return err
+	}
+	if isOutside { // API keys would count as data of its own, which prevents the rejoin
+		return nil
+	}
+	return d.applyAPIKeys(ctx)
+}
+
+func (d defaultUsers) applyDefaultUser(ctx context.Context) error {
+	cfg := d.layers.current.Load()
 	_, source := cfg.Origin(defaultPasswordKey)
 	c := configured.Credential{
 		Name: cfg.String(defaultLoginKey), Secret: cfg.Secret(defaultPasswordKey).Reveal(),
@@ -87,42 +97,34 @@ func (n *Node) applyDefaultUser(ctx context.Context) error {
 	if c.IsDefault = c.Secret == "" || c.Secret == raftstore.DefaultPassword; c.Name == "" {
 		return nil
 	}
-	users := adminUsers{syncedStore{n.meta}, cfg.IsSet(defaultLoginKey)}
-	if _, others := n.meta.View().Users(0, 0); others > 0 && users.Lookup(c.Name) == "" && !users.isNameStated && cfg.EndsDefaultPassword() {
+	users := adminUsers{syncedStore{d.layers.meta}, cfg.IsSet(defaultLoginKey)}
+	if _, others := d.layers.meta.View().Users(0, 0); others > 0 && users.Lookup(c.Name) == "" && !users.isNameStated && cfg.EndsDefaultPassword() {
 		return nil // the variables of another admin were removed after the first start, which must not add one with a public password
 	}
-	if err := n.credentials.Apply(ctx, users, []configured.Credential{c}, n.logging.Always); err != nil {
+	if err := d.record.Apply(ctx, users, []configured.Credential{c}, d.layers.always); err != nil {
 		return err
 	}
-	u, _ := n.meta.View().User(c.Name)
+	u, _ := d.layers.meta.View().User(c.Name)
 	switch {
 	case u.Hash == raftstore.LockedHash && c.Secret == raftstore.DefaultPassword && cfg.IsSet(defaultPasswordKey):
-		return n.meta.SetUserPassword(ctx, c.Name, c.Secret)
-	case n.hasConfiguredLogins():
-		_, err := admin.EndDefaultPassword(ctx, n.meta, cfg, n.logging.Always)
+		return d.layers.meta.SetUserPassword(ctx, c.Name, c.Secret)
+	case d.layers.hasConfiguredLogins():
+		_, err := admin.EndDefaultPassword(ctx, d.layers.meta, cfg, d.layers.always)
 		return err
 	}
 	return nil
 }
 
-// hasConfiguredLogins reports whether an authentication plugin runs because of the node's own configuration.
-func (n *Node) hasConfiguredLogins() bool {
-	return slices.ContainsFunc(n.pluginDescriptors(), func(d plugins.Descriptor) bool {
-		isLoaded, isStored := (*pluginStates)(n).Active(d.Name)
-		return !d.NoAccessControl && d.IsListedIn(n.LoadedConfig()) && (isLoaded || !isStored)
-	})
-}
-
 // applyAPIKeys applies the secrets of the keys, and then the roles of those in the file. A command can change either without
 // detaching the other.
-func (n *Node) applyAPIKeys(ctx context.Context) error {
-	cfg := n.Config()
+func (d defaultUsers) applyAPIKeys(ctx context.Context) error {
+	cfg := d.layers.current.Load()
 	file, err := readBootstrapFile(cfg)
 	if err != nil {
 		return err
 	}
 	always := func(string) bool { return true } // the file has always replaced what was stored before it
-	keys, secrets, roles := apiKeys{syncedStore{n.meta}, cfg, map[string]string{}}, []configured.Credential{}, []configured.Credential{}
+	keys, secrets, roles := apiKeys{syncedStore{d.layers.meta}, cfg, map[string]string{}}, []configured.Credential{}, []configured.Credential{}
 	for _, k := range file {
 		keys.roles[k.id] = k.role
 		secrets = append(secrets, configured.Credential{Name: k.id, Secret: k.secret, Source: bootstrapFileKey, Replaces: always})
@@ -130,15 +132,15 @@ func (n *Node) applyAPIKeys(ctx context.Context) error {
 	if id, secret := cfg.String(bootstrapAppKey+".id"), cfg.Secret(bootstrapAppKey+".secret").Reveal(); id != "" {
 		secrets = append(secrets, configured.Credential{Name: id, Secret: secret, Source: bootstrapAppKey, IsDefault: secret == ""})
 	}
-	if err := n.credentials.Apply(ctx, keys, secrets, n.logging.Always); err != nil {
+	if err := d.record.Apply(ctx, keys, secrets, d.layers.always); err != nil {
 		return err
 	}
 	for _, k := range file {
-		if app, exists := n.meta.View().Application(k.id); exists && len(app.Topics) == 0 { // the file cannot lift a limit to topics
+		if app, exists := d.layers.meta.View().Application(k.id); exists && len(app.Topics) == 0 { // the file cannot lift a limit to topics
 			roles = append(roles, configured.Credential{Name: k.id, Secret: k.role, Source: bootstrapFileKey, Replaces: always})
 		}
 	}
-	return n.credentials.Apply(ctx, apiKeyRoles{keys.syncedStore}, roles, n.logging.Always)
+	return d.record.Apply(ctx, apiKeyRoles{keys.syncedStore}, roles, d.layers.always)
 }
 
 // syncedStore implements configured.Store.Sync.

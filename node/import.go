@@ -14,7 +14,7 @@ import (
 // importHost adapts a Node to imports.Host.
 type importHost struct{ n *Node }
 
-func (h importHost) OwnConfig() imports.OwnConfig          { return h.n.ownConfig() }
+func (h importHost) OwnConfig() imports.OwnConfig          { return h.n.layers.ownConfig() }
 func (h importHost) StartedConfig() *config.Config         { return h.n.conf.started }
 func (h importHost) CheckWritable() error                  { return h.n.checkWritable() }
 func (h importHost) CheckListener(l config.Listener) error { return h.n.listeners.CheckMQTT(l) }
@@ -64,7 +64,7 @@ func (h importHost) ListenerOn(port string) string {
 }
 
 func (h importHost) WasUnloaded(plugin string) bool {
-	active, known := (*pluginStates)(h.n).Active(plugin)
+	active, known := storedPluginState(h.n.meta, plugin)
 	return known && !active
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 func (n *Node) newListeners() *listen.Set {
-	source := certs.Source{Dir: n.data.File(datadir.CertsDir), Host: n.hostname(), Log: n.log, Always: n.logging.Always.With("node", n.name), CRLs: &n.crls}
+	source := certs.Source{Dir: n.data.File(datadir.CertsDir), Host: hostOf(n.name), Log: n.log, Always: n.logging.Always.With("node", n.name), CRLs: &n.crls}
 	if n.acme != nil {
 		source.ACME = n.acme
 	}
@@ -30,7 +30,7 @@ func (n *Node) newListeners() *listen.Set {
 // undo those, and because the old broker of a migration may be using the address.
 func (n *Node) openMQTT() error {
 	risk.LogAll(n.logging.Always.With("node", n.name), findIgnoredBans(n.Config()))
-	own := n.ownConfig()
+	own := n.layers.ownConfig()
 	isStored := map[string]bool{}
 	for _, o := range own.Overrides() {
 		isStored[config.ListenerOf(o.Key)] = true

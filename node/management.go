@@ -29,6 +29,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
 )
 
@@ -100,7 +101,7 @@ func (n *Node) newServices(c *admin.Cluster) *services.Set {
 				return set.File, set.Text
 			},
 			ReloadACLFile:   n.access.ReloadFile,
-			UpgradeSettings: n.listUpgradeSettings, RestoreUpgradeSettings: n.addUpgradeSettings,
+			UpgradeSettings: n.layers.listUpgradeSettings, RestoreUpgradeSettings: n.addUpgradeSettings,
 			MemoryRoom: n.memory.RoomWhenEmpty, CopiesBytes: n.copiesBytes, ProgressLog: n.logging.Always,
 		}),
 	}
@@ -157,6 +158,11 @@ func (n *Node) httpHandler(kind impl.Kind) http.Handler {
 		h = n.mgmt.wrap(h)
 	}
 	return n.holdUntilServing(n.wakeForRequests(h))
+}
+
+// newHTTPPlugin returns the plugin that opens one kind of HTTP listener.
+func (n *Node) newHTTPPlugin(name string, kind impl.Kind) plugins.Plugin {
+	return n.listeners.HTTPPlugin(name, n.httpHandler(kind))
 }
 
 // machineSampler returns a function that samples CPU and memory usage for the metrics history.

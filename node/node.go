@@ -96,6 +96,7 @@ type Node struct {
 	clockOffset func() time.Duration // Options.ClockOffset
 	fs          store.FS             // Options.FS
 	isEmbedded  bool                 // Options.IsEmbedded
+	layers      *configLayers
 	conf        configState
 	logging     *logging.Loggers
 	log         *slog.Logger
@@ -107,15 +108,14 @@ type Node struct {
 
 	credentials *configured.Record // nil with the defaults of EMQ or EMQX
 
-	engine       *engine.Engine
-	driver       *transport.Driver
-	listeners    *listen.Set
-	access       *enforce.Enforcer
-	crls         certs.CRLs
-	acme         *autotls.Manager // nil unless acme.domains is set
-	gate         gate.Gate
-	plugins      *plugins.Set
-	extraPlugins []plugins.Descriptor // Options.Plugins
+	engine    *engine.Engine
+	driver    *transport.Driver
+	listeners *listen.Set
+	access    *enforce.Enforcer
+	crls      certs.CRLs
+	acme      *autotls.Manager // nil unless acme.domains is set
+	gate      gate.Gate
+	plugins   *plugins.Set
 
 	cluster     *cluster.Cluster    // nil if cluster.listen = off
 	registry    *registry.Registry  // likewise
@@ -162,12 +162,13 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{
 		name: o.Config.String("node.name"), release: cmp.Or(o.Release, "dev"), limits: host.ReadLimits(),
 		data: data, literalCookie: literalCookie, conf: configState{load: o.Load, file: o.ConfigFile, reloaded: make(chan struct{}, 1)},
-		logging: logging.New(o.Config, o.Logger, o.Output), extraPlugins: o.Plugins, sockets: o.Sockets, fs: o.FS, clockOffset: o.ClockOffset,
+		logging: logging.New(o.Config, o.Logger, o.Output), sockets: o.Sockets, fs: o.FS, clockOffset: o.ClockOffset,
 	}
 	n.log = n.logging.Log.With("node", n.name)
 	n.mgmt.wrap, n.isEmbedded = o.WrapHTTP, o.IsEmbedded
-	n.conf.base.Store(o.Config)
-	n.conf.current.Store(o.Config)
+	hooks := pluginHooks{dataDir: data.Path, watchedFiles: n.watchedFiles, pushedMetrics: n.pushedMetrics, newHTTP: n.newHTTPPlugin}
+	n.layers = &configLayers{node: n.name, data: data, log: n.log, always: n.logging.Always, plugins: describePlugins(o.Plugins, hooks)}
+	n.layers.setLoaded(o.Config)
 	background := n.begin(ctx)
 
 	n.supervisor = host.NewNotifier()
@@ -228,15 +229,15 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.markOpenedDirectory(directorySettings); err != nil {
 		return err
 	}
-	persistKeptSettings := n.keepEarlierResults()
-	if err := n.checkConfigLoss(ctx); err != nil {
+	persistKeptSettings := n.layers.keepEarlierResults()
+	if err := n.layers.checkLoss(ctx); err != nil {
 		return err
 	}
-	if err := n.checkUpgrade(ctx); err != nil {
+	if err := n.layers.checkUpgrade(ctx); err != nil {
 		return err
 	}
 	cfg, rejected := n.loadStoredConfig()
-	if err := n.checkRuntimeRestrictions(cfg); err != nil {
+	if err := n.layers.checkRuntimeRestrictions(cfg); err != nil {
 		return err
 	}
 	// Until here, the earlier release can still run after a refusal. From here on, the node writes what that release may misread.
@@ -249,7 +250,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	if err := n.ensureDefaultUsers(ctx, background); err != nil {
 		return err
 	}
-	if err := n.loadACME(n.logging.Always.With("node", n.name)); err != nil {
+	if err := n.startACME(); err != nil {
 		return err
 	}
 	if err := n.openJournal(ctx, cfg, storeOptions); err != nil {
@@ -288,7 +289,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	// A new member gets the settings of its cluster first, so that it starts the same plugins.
 	n.inherit(ctx, func(ctx context.Context) { n.reportRejected(n.Reconfigure(ctx)) })
 	for _, ignored := range n.plugins.ListIgnoredKeys(n.Config()) {
-		n.logNotice(ignored)
+		n.layers.logNotice(ignored)
 	}
 	if err := n.plugins.Start(ctx); err != nil {
 		return asStartError(err)
@@ -370,6 +371,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 func (n *Node) openMetadata(ctx context.Context) error {
 	var err error
 	n.meta, err = raftstore.Open(n.metadataOptions())
+	n.layers.meta = n.meta
 	if e, ok := errors.AsType[*StartError](err); ok {
 		return e
 	}
@@ -444,9 +446,9 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	n.monitor = host.NewMonitor(n.engine.Alarms(), host.MachineGauges(n.connections, n.maxConnections), cfg)
 	n.plugins = plugins.NewSet(plugins.Options{
 		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.Always.With("node", n.name),
-		States: (*pluginStates)(n), Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
+		States: &pluginStates{n.meta, n.Config, n.peers}, Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
 		Gate: &n.gate, Dialer: n.sockets, Credentials: n.credentials, FileUser: n.findFileUser, CompleteReport: n.completeReport,
-	}, n.pluginDescriptors()...)
+	}, n.layers.plugins...)
 	return nil
 }
 
@@ -465,10 +467,10 @@ func (n *Node) Plugins() *plugins.Set { return n.plugins }
 // Name returns the value of node.name.
 func (n *Node) Name() string { return n.name }
 
-// hostname returns the part of the node's name after the "@".
-func (n *Node) hostname() string {
-	_, name, _ := strings.Cut(n.name, "@")
-	return name
+// hostOf returns the part of a node's name after the "@".
+func hostOf(name string) string {
+	_, host, _ := strings.Cut(name, "@")
+	return host
 }
 
 // Run waits until ctx ends or the node fails, and then closes the node within [Node.ShutdownTimeout]. If the error

@@ -10,16 +10,26 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 // pluginStates stores the states of this node's plugins in the replicated metadata.
-type pluginStates Node
+type pluginStates struct {
+	meta   *raftstore.Store
+	config func() *config.Config
+	peers  func() []admin.Node
+}
 
 var _ plugins.States = (*pluginStates)(nil)
 
 // Active implements plugins.States.
 func (s *pluginStates) Active(name string) (active, known bool) {
-	active, known = s.meta.View().PluginStates(s.meta.NodeID())[name]
+	return storedPluginState(s.meta, name)
+}
+
+// storedPluginState reports whether a command has loaded or unloaded a plugin on this node, and which.
+func storedPluginState(meta *raftstore.Store, name string) (active, known bool) {
+	active, known = meta.View().PluginStates(meta.NodeID())[name]
 	return active, known
 }
 
@@ -38,7 +48,7 @@ func (s *pluginStates) Loads() []string { return s.meta.View().PluginLoads() }
 
 // PutFirst implements plugins.States.
 func (s *pluginStates) PutFirst(ctx context.Context, name string, activeByDefault bool) error {
-	if (*Node)(s).runsElsewhere(ctx, name, activeByDefault) {
+	if s.runsElsewhere(ctx, name, activeByDefault) {
 		return nil
 	}
 	return s.meta.PutPluginLoad(ctx, name)
@@ -49,13 +59,13 @@ const peerPluginsTimeout = 2 * time.Second
 
 // runsElsewhere reports whether a plugin is active on any other node. For a node that does not respond it uses the
 // stored state, or activeByDefault if there is none.
-func (n *Node) runsElsewhere(ctx context.Context, name string, activeByDefault bool) bool {
+func (s *pluginStates) runsElsewhere(ctx context.Context, name string, activeByDefault bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, peerPluginsTimeout)
 	defer cancel()
-	view := n.meta.View()
+	view := s.meta.View()
 	var runs atomic.Bool
 	var calls sync.WaitGroup
-	for _, peer := range n.peers() {
+	for _, peer := range s.peers() {
 		calls.Go(func() {
 			active, known := view.PluginStates(peer.ID())[name]
 			if !known {
@@ -74,4 +84,4 @@ func (n *Node) runsElsewhere(ctx context.Context, name string, activeByDefault b
 }
 
 // Config implements plugins.States.
-func (s *pluginStates) Config() *config.Config { return (*Node)(s).Config() }
+func (s *pluginStates) Config() *config.Config { return s.config() }

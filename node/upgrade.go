@@ -29,17 +29,17 @@ func directoryOf(cfg *config.Config) upgrade.Directory {
 }
 
 // convertMetadata runs the upgrade steps that need a leader.
-func (n *Node) convertMetadata(ctx context.Context) error {
-	return (&upgrade.Metadata{Store: n.meta, Config: n.Config(), Overrides: n.overrides(), Log: n.logging.Always.With("node", n.name)}).Convert(ctx)
+func (c *configLayers) convertMetadata(ctx context.Context) error {
+	return (&upgrade.Metadata{Store: c.meta, Config: c.current.Load(), Overrides: c.overrides(), Log: c.always.With("node", c.node)}).Convert(ctx)
 }
 
 // accessOf returns what decides about clients with the loaded configuration base. It ignores rules that cannot be read, because the
 // node reports those itself and serves no client with them.
-func (n *Node) accessOf(base *config.Config) upgrade.Access {
-	runtime, view := n.runtimeOf(base), n.meta.View()
+func (c *configLayers) accessOf(base *config.Config) upgrade.Access {
+	runtime, view := c.runtimeOf(base), c.meta.View()
 	a := upgrade.Access{Directory: directoryOf(base), Stored: view}
-	a.Config, _ = n.layered(base, runtime.Overrides)
-	a.Plugins = slices.DeleteFunc(n.authPlugins(), func(name string) bool { return !slices.Contains(runtime.Running, name) })
+	a.Config, _ = c.layered(base, runtime.Overrides)
+	a.Plugins = slices.DeleteFunc(c.authPlugins(), func(name string) bool { return !slices.Contains(runtime.Running, name) })
 	a.RunsScripts = slices.Contains(runtime.Running, luahook.Name)
 	if latest, inUse := view.AccessRules(); inUse {
 		a.Rules, _ = acl.Parse("cluster rules", bytes.NewReader(latest.Text))
@@ -54,10 +54,10 @@ func (n *Node) accessOf(base *config.Config) upgrade.Access {
 }
 
 // withKeptSettings returns base with the settings that preserve the results of an earlier release, and those settings.
-func (n *Node) withKeptSettings(base *config.Config) (*config.Config, map[string]string) {
+func (c *configLayers) withKeptSettings(base *config.Config) (*config.Config, map[string]string) {
 	dir := directoryOf(base)
 	source, kept := filepath.Join(dir.Path, datadir.UpgradeFile), dir.DormantUsers()
-	access := n.accessOf(base.WithFallbacks(kept, source)) // dormant users decide which plugins run
+	access := c.accessOf(base.WithFallbacks(kept, source)) // dormant users decide which plugins run
 	for _, plugin := range access.Plugins {
 		if slices.Contains(config.UserPlugins(), plugin) { // a command has loaded it, so its users have been in effect
 			delete(kept, config.DormantUsersKey(plugin))
@@ -69,35 +69,34 @@ func (n *Node) withKeptSettings(base *config.Config) (*config.Config, map[string
 
 // keepEarlierResults puts the settings of withKeptSettings into effect, and returns the function that persists them. That has to wait until
 // the start can no longer be refused, because the earlier release does not know them.
-func (n *Node) keepEarlierResults() (persist func() error) {
-	base, kept := n.withKeptSettings(n.LoadedConfig())
+func (c *configLayers) keepEarlierResults() (persist func() error) {
+	base, kept := c.withKeptSettings(c.base.Load())
 	if len(kept) == 0 {
 		return func() error { return nil }
 	}
-	n.conf.base.Store(base)
-	n.conf.current.Store(base)
+	c.setLoaded(base)
 	return func() error {
 		for _, key := range sortedKeys(kept) {
-			n.logging.Always.Warn("the upgrade has stored a setting that keeps the earlier behavior", "node", n.name, "key", key, "value", kept[key],
+			c.always.Warn("the upgrade has stored a setting that keeps the earlier behavior", "node", c.node, "key", key, "value", kept[key],
 				"advice", "state the value that you want in the configuration")
 		}
 		maps.Copy(kept, directoryOf(base).Settings())
-		return upgrade.StoreSettings(n.data.Path, kept)
+		return upgrade.StoreSettings(c.data.Path, kept)
 	}
 }
 
 // checkUpgrade prevents a first start after an upgrade that would drop messages, and logs which clients may be refused. It runs before
 // the store opens.
-func (n *Node) checkUpgrade(ctx context.Context) error {
-	a := n.accessOf(n.LoadedConfig())
-	if a.Check() != nil && n.meta.Sync(ctx) { // a command may have made the choice while the node was down
-		a = n.accessOf(n.LoadedConfig())
+func (c *configLayers) checkUpgrade(ctx context.Context) error {
+	a := c.accessOf(c.base.Load())
+	if a.Check() != nil && c.meta.Sync(ctx) { // a command may have made the choice while the node was down
+		a = c.accessOf(c.base.Load())
 	}
 	if err := a.Check(); err != nil {
 		return asUpgradeChoice(err)
 	}
 	for _, advice := range a.Advice() {
-		n.logging.Always.Warn("the upgrade has changed a default", "node", n.name, "detail", advice)
+		c.always.Warn("the upgrade has changed a default", "node", c.node, "detail", advice)
 	}
 	return nil
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // listUpgradeSettings returns the settings that an upgrade has stored, except for those that the configuration has replaced.
-func (n *Node) listUpgradeSettings() map[string]string {
-	base := n.LoadedConfig()
+func (c *configLayers) listUpgradeSettings() map[string]string {
+	base := c.base.Load()
 	stored, kept := directoryOf(base).Settings(), map[string]string{}
 	for _, v := range base.KeptValues() {
 		if value, ok := stored[v.Key]; ok {
@@ -49,7 +49,7 @@ func (n *Node) addUpgradeSettings(ctx context.Context, restored map[string]strin
 			}
 			notes = append(notes, note)
 		}
-		n.conf.base.Store(base.WithFallbacks(ofPlugins, source))
+		n.layers.base.Store(base.WithFallbacks(ofPlugins, source))
 		return nil
 	})
 	return notes, err

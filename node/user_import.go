@@ -119,6 +119,6 @@ func (c *checker) checkUserImport() {
 	case !errors.Is(err, fs.ErrNotExist):
 		c.add(err)
 	case c.stored == nil:
-		c.node.log.Warn("the node will reject clients until it has the file of users, or has joined a cluster that has imported it", "err", err)
+		c.log.Warn("the node will reject clients until it has the file of users, or has joined a cluster that has imported it", "err", err)
 	}
 }

@@ -58,7 +58,7 @@ func (n *Node) EditedConfigFile() string {
 		return ""
 	}
 	base, err := n.conf.load()
-	if err == nil && len(config.Diff(n.conf.base.Load(), base)) == 0 {
+	if err == nil && len(config.Diff(n.layers.base.Load(), base)) == 0 {
 		return ""
 	}
 	return n.conf.file

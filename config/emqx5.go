@@ -42,9 +42,10 @@ type Translation struct {
 	Faults   []error
 	Notices  []string
 	Ignored  string // one line about the settings that need no translation
-	Data     any    // what a node imports, such as users
-	Lists    DatabasePlace
-	HasFiles bool // it is based on files that only EMQX 5 has, and not on variables alone
+	// StartupData has a type of a higher layer. Only package imports uses the field, and gives it that type.
+	StartupData any
+	Lists       DatabasePlace
+	HasFiles    bool // it is based on files that only EMQX 5 has, and not on variables alone
 
 	Mosquitto *Mosquitto // nil unless Main is a mosquitto.conf
 

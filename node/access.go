@@ -20,7 +20,7 @@ import (
 func (n *Node) newEnforcer() (*enforce.Enforcer, error) {
 	return enforce.New(enforce.Options{
 		Node: n.name, Dir: n.data, Meta: n.meta, Gate: &n.gate, Log: n.log, Always: n.logging.Always,
-		Config: n.Config, LoadedConfig: n.LoadedConfig, Zones: zones, Cite: n.citeMosquitto, MembershipTime: n.membershipTime,
+		Config: n.Config, LoadedConfig: n.LoadedConfig, Zones: zones, Cite: n.takeover.citeMosquitto, MembershipTime: n.membershipTime,
 		Configured: n.configured, Serving: n.serving, Closing: n.closing,
 	})
 }
@@ -58,12 +58,7 @@ type enforcer struct {
 	n *Node
 }
 
-func (e enforcer) PasswordFile() access.PasswordFile {
-	if m := e.n.LoadedConfig().Mosquitto(); m != nil {
-		return access.PasswordFile{Path: m.PasswordFile, Users: e.n.fileUsers()}
-	}
-	return access.PasswordFile{}
-}
+func (e enforcer) PasswordFile() access.PasswordFile { return e.n.takeover.passwordFile() }
 
 func (e enforcer) CRLDigests() (all []string) {
 	for _, c := range e.n.crls.All() {

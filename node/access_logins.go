@@ -16,7 +16,7 @@ func (n *Node) checkLogin(l engine.Login) string {
 	var stored raftstore.Credential
 	switch l.Account {
 	case engine.UsernameAccount:
-		if stored, exists = n.findFileUser(l.Username); !exists {
+		if stored, exists = n.takeover.findFileUser(l.Username); !exists {
 			stored, exists = view.Credential("auth_username", l.Username)
 		}
 	case engine.ClientIDAccount:
@@ -28,7 +28,7 @@ func (n *Node) checkLogin(l engine.Login) string {
 		return "a tenant with the client's prefix was added"
 	case l.AnonymousEnded:
 		return "anonymous access was turned off"
-	case n.predatesPasswordFile(l):
+	case n.takeover.predatesPasswordFile(l):
 		return "a password file was added"
 	case !exists:
 		return "the client's user was deleted"
@@ -51,7 +51,7 @@ func (n *Node) checkWill(c *engine.ClientInfo, mayHaveAccount bool) bool {
 	client := raftstore.Subject{ClientID: c.ClientID, Username: c.Username, FoldClientID: c.FoldClientID, FoldUsername: c.FoldUsername, Addr: c.Peer.Addr()}
 	view, now, connectedAt := n.meta.View(), n.banTime(), c.ConnectedAt.Add(n.clockCorrection())
 	isRetired := view.IsRetired("auth_username", c.Username, connectedAt, now) || view.IsRetired("auth_clientid", c.ClientID, connectedAt, now)
-	if mayHaveAccount && (isRetired || n.isRemovedUser(c.Username)) {
+	if mayHaveAccount && (isRetired || n.takeover.isRemovedUser(c.Username)) {
 		return false
 	}
 	return !view.DropsWill(client, now)

@@ -179,3 +179,16 @@ func describeMemory(n uint64) string {
 	}
 	return bytesize.Format(int64(n))
 }
+
+// announceClosedPorts names the variables that open what mosquitto does not have.
+func (n *Node) announceClosedPorts(cfg *config.Config) {
+	if cfg.Mosquitto() == nil {
+		return
+	}
+	if n.listeners.URL("dashboard") == "" && !cfg.IsSet(defaultPasswordKey) {
+		n.logging.Always.Info("the console and the REST API are off until an admin password is set", "variable", "LACEWING_DASHBOARD__DEFAULT_USER__PASSWORD")
+	}
+	if n.cluster == nil && !cfg.IsSet("node.cookie") {
+		n.logging.Always.Info("the cluster port is off until a cookie is set", "variable", "LACEWING_NODE__COOKIE")
+	}
+}

@@ -19,7 +19,7 @@ func (n *Node) guestEngine(home string) *engine.Engine {
 // and tenants.
 func (n *Node) rejectDuringRestore(on bool) {
 	if !on && n.gate.Has(gate.Restoring) {
-		defer n.retryImportNow()                             // the node must serve when the restore returns
+		defer n.takeover.retryImportNow()                    // the node must serve when the restore returns
 		_ = n.mgmt.services.Streams.Refresh(n.backgroundCtx) // the service repeats it, and raises an alarm
 		_ = n.mgmt.services.Tenants.Refresh()                // the service repeats it, and logs the error
 	}

@@ -119,5 +119,5 @@ func (n *Node) applyRestored(ctx context.Context) (notes []string, err error) {
 	if keysErr := (defaultUsers{n.layers, n.credentials}).applyAPIKeys(ctx); keysErr != nil {
 		n.log.Error("cannot apply the file of API keys after the restore: the keys of the backup are in effect", "err", keysErr)
 	}
-	return append(notes, n.importUsersAfterRestore(ctx)...), err
+	return append(notes, n.takeover.importUsersAfterRestore(ctx)...), err
 }

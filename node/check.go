@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"net"
 	"os"
@@ -60,7 +61,7 @@ func Check(ctx context.Context, o config.LoadOptions, warnings io.Writer) (*conf
 	for _, notice := range cfg.Notices() {
 		c.log.Warn("check the configuration", "detail", notice)
 	}
-	if data, ok := cfg.Translation().Data.(*imports.StartupData); ok && data.Unreadable != nil {
+	if data := imports.StartupDataOf(cfg.Translation()); data.Unreadable != nil {
 		c.log.Warn("the node will reject clients until an export of EMQX is imported", "err", data.Unreadable)
 	}
 	if err := c.run(ctx); err != nil {
@@ -308,4 +309,18 @@ func (c *checker) claimAddress(key, network, address string) {
 		}
 	}
 	c.addresses = append(c.addresses, a)
+}
+
+// checkUserImport reports a file that cannot be imported. A node that has stored data may have imported one that is gone now.
+func (c *checker) checkUserImport() {
+	path := c.cfg.Path(config.UserImportKey)
+	if path == "" {
+		return
+	}
+	switch _, err := imports.ReadUserFile(path); {
+	case !errors.Is(err, fs.ErrNotExist):
+		c.add(err)
+	case c.stored == nil:
+		c.log.Warn("the node will reject clients until it has the file of users, or has joined a cluster that has imported it", "err", err)
+	}
 }

@@ -101,8 +101,8 @@ func (n *Node) confirmLoad() {
 			n.log.Error("cannot record what the configuration restricts: the node may not notice if that is lost", "err", err)
 		}
 	}
-	n.recordTranslation()
-	n.checkEMQX5()
+	n.takeover.recordTranslation()
+	n.takeover.review()
 }
 
 func (r restrictionsRecord) write(path string) error {
@@ -118,14 +118,14 @@ func (r restrictionsRecord) write(path string) error {
 
 // confirmStart is called when the start can no longer fail.
 func (n *Node) confirmStart(ctx context.Context) {
-	if n.leavesMosquitto() && !n.awaitsUsers() { // an import reports them itself
-		n.reportDifferingUsers()
+	if n.takeover.leavesMosquitto() && !n.takeover.awaitsUsers() { // an import reports them itself
+		n.takeover.reportDifferingUsers()
 	}
 	_ = n.plugins.Reconfigure(ctx, func(plugins.Refresh) error { // it fails only when the node stops
 		n.confirmLoad()
 		return nil
 	})
-	n.finishTranslation(ctx)
+	n.takeover.finishStart(ctx)
 }
 
 // checkRuntimeRestrictions prevents the start if settings of EMQX 5 that nobody has chosen appear on a node that was secured at runtime.

@@ -8,9 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/accesslist"
@@ -36,13 +34,6 @@ type configState struct {
 	pending       atomic.Pointer[map[string]config.Change] // see Node.Pending
 	// loadID identifies the last successful start or reload, and is "" until then. It is guarded like awaitsRestart.
 	loadID string
-
-	fileUsersMu    sync.RWMutex              // held to read FileUsers of the loaded configuration; see releaseFileUsers
-	reloaded       chan struct{}             // signals that mosquitto's files were reloaded
-	passwordsSince atomic.Pointer[time.Time] // when a reload has added a password file, or nil
-	removedUsers   sync.Map                  // its keys are the users that a reload has removed from that file
-
-	hasImported atomic.Bool // this process has applied the settings and plugins of an import
 
 	applying longlock.Mutex  // held during applyMetadata
 	replaced <-chan struct{} // closed when the metadata is replaced after the last applyMetadata; guarded by applying
@@ -215,9 +206,9 @@ func (n *Node) ReloadConfig(ctx context.Context) error {
 		return err
 	})
 	if isLoaded {
-		n.importAfterReload(ctx)
+		n.takeover.importAfterReload(ctx)
 		err = errors.Join(err, n.createDefaultUsers(ctx), n.plugins.Sync(ctx)) // a new user may load its plugin
-		err = errors.Join(err, n.applyPasswordFile(ctx, before))
+		err = errors.Join(err, n.takeover.applyPasswordFile(ctx, before))
 		if n.Config().Mosquitto() != nil {
 			err = errors.Join(err, n.access.RecheckSubscriptions(ctx))
 		}
@@ -272,7 +263,7 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	n.layers.logOverrides()
 	n.confirmLoad()
 	if base.Mosquitto() != nil { // each change of its rules is a new file
-		n.removeTranslatedFiles()
+		n.takeover.removeTranslatedFiles()
 	}
 	if e := rules.Of(n.plugins); e != nil { // a file can change while its key does not
 		return n.reportReload("schemas", e.ReloadSchemas(ctx, next))
@@ -317,7 +308,6 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 			errs = append(errs, err)
 			continue
 		}
-		reloaded = append(reloaded, w)
 	}
 	if n.gate.Has(gate.PluginFailed) || n.gate.Has(gate.Applying) { // a file that was missing may exist now
 		errs = append(errs, errors.Join(n.applyMetadata(ctx, false)))

@@ -49,9 +49,9 @@ func (h importHost) OpenListeners() map[string]error {
 }
 
 func (h importHost) FinishSetup(ctx context.Context) {
-	h.n.conf.hasImported.Store(true)
-	_ = h.n.Reconfigure(ctx)       // the import has applied the configuration, so this only reviews the node's state
-	_ = h.n.importStartupData(ctx) // the node's state has the error
+	h.n.takeover.noteImport()
+	_ = h.n.Reconfigure(ctx)                // the import has applied the configuration, so this only reviews the node's state
+	_ = h.n.takeover.importStartupData(ctx) // the node's state has the error
 }
 
 func (h importHost) ListenerOn(port string) string {

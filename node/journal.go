@@ -118,3 +118,11 @@ func (n *Node) journalsOnDisk() int64 {
 	}
 	return int64(max(copies, 1))
 }
+
+// forgetSessions empties the store of a node whose mosquitto.conf turns persistence off. A cluster needs the copies in a member's store.
+func (n *Node) forgetSessions(cfg *config.Config) error {
+	if m := cfg.Mosquitto(); m == nil || !m.IsVolatile || !cfg.Bool("store.volatile") || !isStandalone(cfg) {
+		return nil
+	}
+	return os.RemoveAll(n.data.File(StoreDir))
+}

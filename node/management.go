@@ -52,6 +52,7 @@ func (n *Node) startManagement() error {
 		HTTPListeners: n.listeners.HTTPListeners, Started: n.started,
 	})
 	m.services = n.newServices(admin.NewCluster(m.local, n.peers, n.meta, n.log))
+	n.takeover.attach(n.engine, n.access, m.services.Imports, n.memory.Limit)
 	logouts := n.data.File(datadir.LogoutsFile)
 	err := m.services.Accounts.LoadLogouts(logouts)
 	if err != nil {

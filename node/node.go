@@ -98,6 +98,7 @@ type Node struct {
 	isEmbedded  bool                 // Options.IsEmbedded
 	layers      *configLayers
 	conf        configState
+	takeover    *takeover
 	logging     *logging.Loggers
 	log         *slog.Logger
 
@@ -161,7 +162,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	}
 	n := &Node{
 		name: o.Config.String("node.name"), release: cmp.Or(o.Release, "dev"), limits: host.ReadLimits(),
-		data: data, literalCookie: literalCookie, conf: configState{load: o.Load, file: o.ConfigFile, reloaded: make(chan struct{}, 1)},
+		data: data, literalCookie: literalCookie, conf: configState{load: o.Load, file: o.ConfigFile},
 		logging: logging.New(o.Config, o.Logger, o.Output), sockets: o.Sockets, fs: o.FS, clockOffset: o.ClockOffset,
 	}
 	n.log = n.logging.Log.With("node", n.name)
@@ -169,6 +170,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	hooks := pluginHooks{dataDir: data.Path, watchedFiles: n.watchedFiles, pushedMetrics: n.pushedMetrics, newHTTP: n.newHTTPPlugin}
 	n.layers = &configLayers{node: n.name, data: data, log: n.log, always: n.logging.Always, plugins: describePlugins(o.Plugins, hooks)}
 	n.layers.setLoaded(o.Config)
+	n.takeover = newTakeover(n.layers, &n.gate, &n.lifecycle)
 	background := n.begin(ctx)
 
 	n.supervisor = host.NewNotifier()
@@ -285,7 +287,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	}
 	n.engine.FollowGroups()
 	n.background.Go(func() { n.mgmt.services.Tenants.Run(background) })
-	n.checkEMQX5()
+	n.takeover.review()
 	// A new member gets the settings of its cluster first, so that it starts the same plugins.
 	n.inherit(ctx, func(ctx context.Context) { n.reportRejected(n.Reconfigure(ctx)) })
 	for _, ignored := range n.plugins.ListIgnoredKeys(n.Config()) {
@@ -361,7 +363,7 @@ func (n *Node) start(ctx, background context.Context, directorySettings map[stri
 	}
 	n.background.Go(func() { n.access.Run(background) })
 	n.background.Go(func() { enforce.Follow(background, n.meta, raftstore.Members, n.applyLevel) })
-	n.background.Go(func() { n.followMosquittoFiles(background) })
+	n.background.Go(func() { n.takeover.followFiles(background) })
 	n.background.Go(func() { n.followCRLs(background) })
 	n.background.Go(func() { n.followCertificates(background) })
 	return nil
@@ -447,7 +449,7 @@ func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
 	n.plugins = plugins.NewSet(plugins.Options{
 		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.Always.With("node", n.name),
 		States: &pluginStates{n.meta, n.Config, n.peers}, Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
-		Gate: &n.gate, Dialer: n.sockets, Credentials: n.credentials, FileUser: n.findFileUser, CompleteReport: n.completeReport,
+		Gate: &n.gate, Dialer: n.sockets, Credentials: n.credentials, FileUser: n.takeover.findFileUser, CompleteReport: n.completeReport,
 	}, n.layers.plugins...)
 	return nil
 }

@@ -22,7 +22,7 @@ func Prepare(keys *config.Table, o config.LoadOptions) config.LoadOptions {
 		startup.Own, db.Delayed = batches(dataParts(&inventory.Inventory{Delayed: db.Delayed})), nil
 		startup.Database = append([]*api.ImportBatch{}, batches(slices.Concat(loginParts(db), dataParts(db)))...)
 	}
-	o.Translation.Data = startup
+	startup.AttachTo(o.Translation)
 	return o
 }
 
@@ -48,7 +48,7 @@ func PrepareMosquitto(keys *config.Table, o config.LoadOptions, d *mosquitto.Dep
 		startup.Own = append([]*api.ImportBatch{}, batches(dataParts(inv))...)
 		startup.Release = d.ReleaseDatabase
 	}
-	o.Translation.Data = startup
+	startup.AttachTo(o.Translation)
 	return o
 }
 

@@ -134,7 +134,7 @@ func ownFiles(t *config.Translation) (files map[string][]byte, notices []string)
 		}
 		text += s.Key + " = " + lineBreak().ReplaceAllString(strings.TrimSpace(s.Value), " ") + "\n"
 	}
-	if startup, _ := t.Data.(*imports.StartupData); startup.HasDatabase() || len(startup.Bootstrap) > 0 {
+	if startup := imports.StartupDataOf(t); startup.HasDatabase() || len(startup.Bootstrap) > 0 {
 		notices = append(notices, "the files have no users; a node that has started from EMQX's files keeps them, and lacewing ctl users import reads a bootstrap file")
 	}
 	notices = append(notices, "with these files, the rules of users come before the ACL file")

@@ -38,7 +38,7 @@ func TranslateMosquitto(o config.LoadOptions, dir string, give func(path, dataDi
 	if err != nil {
 		return err
 	}
-	data := cfg.Translation().Data.(*imports.StartupData)
+	data := imports.StartupDataOf(cfg.Translation())
 	if data.HasRecords() && !data.IsLossy {
 		return fmt.Errorf("the sessions and messages of mosquitto.db would be left behind; stop mosquitto, run \"lacewing start -c %s\" once, and repeat this command "+
 			"(to leave them behind, set LACEWING_COMPAT__ACCEPT_LOSSES=%s)", shell.Quote(o.File), mosquitto.DatabaseLoss)

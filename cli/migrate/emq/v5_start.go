@@ -97,7 +97,7 @@ func Prepare(table *config.Table, o config.LoadOptions) (config.LoadOptions, Sto
 	s.statesOff = s.mode == "off"
 	s.own = node.WithDirectorySettings(s.own, dir, s.HasUndecidedInput)
 	s.mode = s.own.String(config.EMQX5Key)
-	s.ignoresEarlier = s.statesRelease() && node.HasAlwaysStatedRelease(dir)
+	s.ignoresEarlier = s.statesRelease() && node.HasAlwaysHadRelease(dir)
 	switch d := s.decide(o.File != ""); {
 	case d == turnedOff:
 		o.Environ = s.ignoreInput(v, o.Environ)

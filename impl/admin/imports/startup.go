@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -32,6 +33,17 @@ type StartupData struct {
 	IsLossy   bool                            // the operator accepts that records of Own cannot be stored
 
 	Release func() // if set, it frees the memory that the payloads in Own have used
+}
+
+// AttachTo makes s travel with each configuration that is loaded with t.
+func (s *StartupData) AttachTo(t *config.Translation) { t.StartupData = s }
+
+// StartupDataOf returns what is attached to t, or empty data.
+func StartupDataOf(t *config.Translation) *StartupData {
+	if s, ok := t.StartupData.(*StartupData); ok {
+		return s
+	}
+	return new(StartupData)
 }
 
 // HasDatabase reports whether the node has found a database, readable or not.

@@ -119,14 +119,14 @@ func (n *Node) joinCluster(ctx context.Context) error {
 }
 
 // ensureDefaultUsers calls createDefaultUsers now, or in the background as soon as the cluster has a leader.
-func (n *Node) ensureDefaultUsers(ctx, background context.Context) error {
-	n.background.Go(func() { n.shareConfiguredCredentials(background) })
+func (n *Node) ensureDefaultUsers(ctx context.Context) error {
+	n.goBackground(n.shareConfiguredCredentials)
 	if n.cluster == nil || n.meta.HasLeader() {
 		if err := n.createDefaultUsers(ctx); err == nil || !errors.Is(err, raftstore.ErrNoLeader) {
 			return err
 		}
 	}
-	n.background.Go(func() {
+	n.goBackground(func(background context.Context) {
 		for {
 			if n.meta.Sync(background) {
 				err := n.createDefaultUsers(background)

@@ -15,7 +15,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
-	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 // A configuration file or an environment variable can go missing, and the defaults would then admit more clients than the operator
@@ -114,18 +113,6 @@ func (r restrictionsRecord) write(path string) error {
 		return err
 	}
 	return atomicfile.WriteFile(path, text, 0o600)
-}
-
-// confirmStart is called when the start can no longer fail.
-func (n *Node) confirmStart(ctx context.Context) {
-	if n.takeover.leavesMosquitto() && !n.takeover.awaitsUsers() { // an import reports them itself
-		n.takeover.reportDifferingUsers()
-	}
-	_ = n.plugins.Reconfigure(ctx, func(plugins.Refresh) error { // it fails only when the node stops
-		n.confirmLoad()
-		return nil
-	})
-	n.takeover.finishStart(ctx)
 }
 
 // checkRuntimeRestrictions prevents the start if settings of EMQX 5 that nobody has chosen appear on a node that was secured at runtime.

@@ -45,13 +45,19 @@ type lifecycle struct {
 	closeErr  error
 }
 
-// begin initializes l and returns the context for background goroutines, which ends with stopBackground.
-func (l *lifecycle) begin(ctx context.Context) (background context.Context) {
+// begin initializes l.
+func (l *lifecycle) begin(ctx context.Context) {
 	l.started = time.Now()
 	l.configured, l.serving, l.closing = make(chan struct{}), make(chan struct{}), make(chan struct{})
 	l.failed = make(chan error, 1)
 	l.backgroundCtx, l.stopBackground = context.WithCancel(context.WithoutCancel(ctx))
-	return l.backgroundCtx
+}
+
+// goBackground runs each job on a goroutine of its own. The shutdown ends their context, and waits for them.
+func (l *lifecycle) goBackground(jobs ...func(context.Context)) {
+	for _, job := range jobs {
+		l.background.Go(func() { job(l.backgroundCtx) })
+	}
 }
 
 // isStopping reports whether a shutdown has begun. That of a restart begins before Close, when the engine is halted.

@@ -58,7 +58,7 @@ func (n *Node) startManagement() error {
 	if err != nil {
 		return &StartError{What: logouts + " cannot be read (deleting it may undo recent logouts)", Err: startup.Cause(err), Code: ExitData}
 	}
-	n.background.Go(func() { m.services.Backups.Run(n.backgroundCtx) })
+	n.goBackground(m.services.Backups.Run)
 	n.background.Go(func() {
 		<-n.closing
 		m.services.Backups.Close() // a hold would keep the sessions from being handed over

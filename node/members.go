@@ -159,7 +159,7 @@ func (m *members) join(ctx context.Context, address string, force bool) error {
 		n.gate.Set(gate.Expected, nil)
 	}
 	if errors.Is(err, cluster.ErrUnfinished) {
-		n.background.Go(func() { m.finishJoin(n.backgroundCtx) })
+		n.goBackground(m.finishJoin)
 		return err
 	}
 	defer n.gate.Set(gate.Joining, nil)

@@ -9,8 +9,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
-	"os"
-	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -22,7 +20,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/impl/admin/streams"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/internal/configured"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
@@ -171,13 +168,13 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n.layers = &configLayers{node: n.name, data: data, log: n.log, always: n.logging.Always, plugins: describePlugins(o.Plugins, hooks)}
 	n.layers.setLoaded(o.Config)
 	n.takeover = newTakeover(n.layers, &n.gate, &n.lifecycle)
-	background := n.begin(ctx)
+	n.begin(ctx)
 
 	n.supervisor = host.NewNotifier()
 	defer n.supervisor.Close()
 	defer n.supervisor.Starting(host.ProcessCPUTime)()
 
-	if err := n.start(ctx, background, directoryOf(given.Config).Settings(), o.StoreOptions); errors.Is(err, cluster.ErrReset) {
+	if err := n.start(ctx, directoryOf(given.Config).Settings(), o.StoreOptions); errors.Is(err, cluster.ErrReset) {
 		if err := n.Close(context.WithoutCancel(ctx)); err != nil {
 			return nil, err
 		}
@@ -197,261 +194,6 @@ func loadSettings(settings map[string]string, extra ...plugins.Descriptor) (*con
 		set = append(set, key+"="+settings[key])
 	}
 	return config.Load(Table(extra...), config.LoadOptions{Set: set})
-}
-
-// start builds the components in dependency order. Goroutines that outlive the start use the context background.
-//
-// The listeners serve clients only after the metadata, the sessions and the plugins are in place. A failure returns at once, and
-// close releases what has been built.
-func (n *Node) start(ctx, background context.Context, directorySettings map[string]string, storeOptions func(*store.Options)) error {
-	warnPlatform(n.log, runtime.GOOS, n.Config())
-	// These checks need only the configuration, so they precede the opening of the metadata.
-	if _, err := readBootstrapFile(n.Config()); err != nil {
-		return err
-	}
-	if err := streams.CheckConfig(n.Config()); err != nil {
-		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
-	}
-	if err := n.takeRole(); err != nil {
-		return err
-	}
-	n.memoryLimit.Configured = n.Config().Bytes("node.memory_limit")
-	memoryLimit := n.memoryLimit.Apply()
-	n.startMemory = memoryLimit
-	n.mgmt.nodeAPI = n.newNodeAPI()
-	n.replacement.isNew = !n.data.HasMetadata()
-	n.warnOtherOwner()
-	if err := n.data.MarkNew(n.release); err != nil {
-		return err
-	}
-	if err := n.openMetadata(ctx); err != nil {
-		return err
-	}
-	_ = os.Remove(n.data.File(LoadingFile)) // a node that was killed may have left it
-	if err := n.markOpenedDirectory(directorySettings); err != nil {
-		return err
-	}
-	persistKeptSettings := n.layers.keepEarlierResults()
-	if err := n.layers.checkLoss(ctx); err != nil {
-		return err
-	}
-	if err := n.layers.checkUpgrade(ctx); err != nil {
-		return err
-	}
-	cfg, rejected := n.loadStoredConfig()
-	if err := n.layers.checkRuntimeRestrictions(cfg); err != nil {
-		return err
-	}
-	// Until here, the earlier release can still run after a refusal. From here on, the node writes what that release may misread.
-	if err := persistKeptSettings(); err != nil {
-		return n.data.Unusable(err)
-	}
-	if err := n.meta.UpgradeFormat(); err != nil {
-		return n.data.Unusable(err)
-	}
-	if err := n.ensureDefaultUsers(ctx, background); err != nil {
-		return err
-	}
-	if err := n.startACME(); err != nil {
-		return err
-	}
-	if err := n.openJournal(ctx, cfg, storeOptions); err != nil {
-		return err
-	}
-	n.queueMemory = n.storeLimit.QueueMemory(memoryLimit)
-	// The engine restores the sessions before any client can connect.
-	if err := n.startEngine(ctx, memoryLimit); err != nil {
-		return err
-	}
-	n.logging.FollowConnections(n.engine)
-	n.memory = host.NewMemoryGuard(n.engine, n.memoryLimit.Apply)
-	n.memory.MayRest = !n.isEmbedded && n.sockets == nil // a simulation also shares its process
-	n.storeLimit.Start(n.engine)
-	n.background.Go(func() { n.storeLimit.Run(background) })
-	n.reportRejected(rejected)
-	n.reportLiteralCookie(n.literalCookie)
-	if err := n.reviewDiscovery(ctx); err != nil {
-		return err
-	}
-	n.background.Go(func() { n.followQueueMemory(background) })
-	n.background.Go(func() { n.memory.Run(background) })
-	n.reportRecovery(background)
-	n.background.Go(func() { n.reportLostSecrets(background) })
-	n.background.Go(func() { n.checkStore(background) })
-	// The control socket opens here. The HTTP listeners open later, with their plugins.
-	if err := n.startManagement(); err != nil {
-		return err
-	}
-	if err := n.mgmt.services.Tenants.Refresh(); err != nil { // before a gateway accepts clients
-		return err
-	}
-	n.engine.FollowGroups()
-	n.background.Go(func() { n.mgmt.services.Tenants.Run(background) })
-	n.takeover.review()
-	// A new member gets the settings of its cluster first, so that it starts the same plugins.
-	n.inherit(ctx, func(ctx context.Context) { n.reportRejected(n.Reconfigure(ctx)) })
-	for _, ignored := range n.plugins.ListIgnoredKeys(n.Config()) {
-		n.layers.logNotice(ignored)
-	}
-	if err := n.plugins.Start(ctx); err != nil {
-		return asStartError(err)
-	}
-	close(n.configured)
-	n.access.Revise()                // the plugins may differ from those of the last run
-	n.engine.ReportLostConnections() // the plugins see these events before any client reconnects
-	n.background.Go(func() { n.access.FollowGroups(background) })
-	// The retainer plugin must be running first, because some of the first $SYS messages are retained.
-	n.background.Go(func() {
-		if err := n.engine.Run(background); err != nil && background.Err() == nil {
-			n.fail(fmt.Errorf("engine: %w", err))
-		}
-	})
-	if err := n.openChallengeListener(); err != nil {
-		return err
-	}
-	// This only binds the listeners. They accept clients from Serve on, after the wait for the cluster.
-	if err := n.openMQTT(); err != nil {
-		return err
-	}
-	if n.cluster != nil {
-		n.cluster.OnStale(func(stale bool) { n.gate.Set(gate.Stale, reasonIf(stale, errStale)) })
-		n.replicator.Start(n.home)
-		isNew := n.replicator.HasNewHome() || n.isJoining()
-		n.gate.Set(gate.CatchingUp, reasonIf(isNew, errCatchingUp)) // before the registry lets other nodes hand sessions to this one
-		n.background.Go(func() { n.home.Links.Run(background) })
-		n.background.Go(func() { n.followRegistry(background) })
-		n.background.Go(func() { n.drain.PassOnStranded(background) })
-		if n.IsTiebreaker() {
-			n.background.Go(func() { n.drain.Vacate(background) })
-		} else {
-			n.background.Go(func() { n.drain.EvacuateFullDisk(background) })
-		}
-		n.background.Go(func() { n.recordClockLag(background) })
-		n.background.Go(func() { n.logReadiness(background) })
-		n.awaitSafeStart(ctx, isNew)
-		_ = n.awaitInherited(ctx) // the node's state has the error
-	}
-	if loaded, _, _ := n.conf.progress.get(); loaded.outdated() || n.meta.HasLostOwnRows() { // the metadata that was loaded does not apply
-		_, _ = n.applyMetadata(ctx, false) // followMetadata repeats this, and reports the errors
-	}
-	n.mgmt.services.Streams.Start(ctx)
-	if err := n.listeners.Serve(); err != nil {
-		return err
-	}
-	for _, f := range n.watchedFiles() {
-		f.Changed() // the first call records the version that was loaded
-	}
-	n.reportClosedListeners()
-	// Nothing below can fail.
-	n.confirmStart(ctx)
-	close(n.serving)
-	n.openListeners(false) // the metadata may have changed since they were bound
-	n.background.Go(func() { n.monitor.Run(background, n.engine.Scheduler()) })
-	n.background.Go(func() { n.liveness.run(background) })
-	n.background.Go(func() { n.mgmt.services.Audit.Run(background) })
-	n.background.Go(func() { n.mgmt.services.Accounts.RunLogouts(background) })
-	n.background.Go(func() { n.mgmt.services.Accounts.OIDC().Run(background) })
-	n.background.Go(func() { n.mgmt.services.Monitor.Run(background) })
-	n.background.Go(func() { n.mgmt.services.Events.Run(background) })
-	n.background.Go(func() { n.mgmt.services.Rules.Run(background) })
-	n.background.Go(func() { n.mgmt.services.Streams.Run(background) })
-	n.background.Go(func() { n.mgmt.services.Access.Run(background) })
-	n.background.Go(func() { n.mgmt.services.Settings.ReviewInherited(background, n.logging.Always.With("node", n.name)) })
-	n.background.Go(func() { n.followMetadata(background) })
-	if n.acme != nil {
-		n.background.Go(func() { n.acme.Run(background) })
-	}
-	n.background.Go(func() { n.access.Run(background) })
-	n.background.Go(func() { enforce.Follow(background, n.meta, raftstore.Members, n.applyLevel) })
-	n.background.Go(func() { n.takeover.followFiles(background) })
-	n.background.Go(func() { n.followCRLs(background) })
-	n.background.Go(func() { n.followCertificates(background) })
-	return nil
-}
-
-// openMetadata locks the data directory, opens the metadata store and connects to the cluster.
-func (n *Node) openMetadata(ctx context.Context) error {
-	var err error
-	n.meta, err = raftstore.Open(n.metadataOptions())
-	n.layers.meta = n.meta
-	if e, ok := errors.AsType[*StartError](err); ok {
-		return e
-	}
-	if err == nil {
-		err = n.openConfiguredCredentials()
-	}
-	switch {
-	case err == nil && n.meta.IsEmpty():
-		return errors.Join(n.setJoining(true), n.joinUnlessDuplicate(ctx))
-	case err == nil:
-		return n.joinUnlessDuplicate(ctx)
-	}
-	return n.data.ExplainMetadataError(err)
-}
-
-// These are the denominators of the parts of the memory limit that tombstones and the input of paused clients may take.
-const tombstoneShare, readAheadShare = 16, 16
-
-// startEngine creates the engine, which loads the persisted sessions, and the components that are built on it.
-func (n *Node) startEngine(ctx context.Context, memoryLimit uint64) error {
-	cfg := n.Config()
-	s := engineSettings(cfg)
-	var err error
-	if n.access, err = n.newEnforcer(); err != nil {
-		return err
-	}
-	clock := n.clockOptions(ctx)
-	load := n.beginLoad(ctx)
-	n.engine, err = engine.New(engine.Options{
-		ID: n.homeID(), Node: n.name, Version: reportedRelease(cfg), SysDescr: "Lacewing " + n.release,
-		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil, Tiebreaker: n.IsTiebreaker(),
-		Replicated: n.replicator != nil && n.replicator.Replicated(), QueueMemory: n.queueMemory, LoadWatcher: load,
-		ClockCorrection: clock.ClockCorrection, ClockInDoubt: clock.ClockInDoubt, ClockIsSet: clock.ClockIsSet, ClockAdvance: clock.ClockAdvance,
-		TombstoneMemory: int64(memoryLimit / tombstoneShare), ReadAheadMemory: int64(memoryLimit / readAheadShare), MayRest: n.mayRest,
-	})
-	load.end()
-	switch {
-	case errors.Is(err, engine.ErrStore):
-		return n.data.ExplainLoadError(err)
-	case err != nil:
-		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
-	}
-	if err := n.engine.SetGroupStrategies(groupStrategies(cfg)); err != nil {
-		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
-	}
-	n.engine.SetLinkQueue(cfg.Bytes("cluster.link.max_queue_bytes"))
-	n.engine.SetSubackWait(cfg.Duration("cluster.link.suback_wait"))
-	n.engine.SetCatchUpWait(cluster.CatchUpWait)
-	if n.cluster != nil {
-		n.cluster.SetAlarms(n.engine.Alarms())
-	}
-	n.engine.SetLoginAdvice(n.adviseOnLogins)
-	n.engine.SetBanCheck(n.banned)
-	n.engine.SetFoldedBanCheck(n.bannedFolded)
-	n.enforceState()
-	n.engine.SetLoginCheck(n.checkLogin)
-	n.engine.SetWillCheck(n.checkWill)
-	n.engine.SetDemotionCheck(n.isDemoted)
-	n.applyLevel()
-	n.access.Attach(n.engine)
-	driver := transport.Options{
-		Logger: n.log, Loops: cfg.Int("node.event_loops"), Network: n.sockets,
-		ReserveFiles: n.reservedDescriptors(), MaxHandshakes: handshakeLimit(n.startMemory), MemoryLimit: n.startMemory,
-	}
-	if n.driver, err = transport.New(n.engine, driver); err != nil {
-		return fmt.Errorf("start transport: %w", err)
-	}
-	n.startRegistry()
-	n.liveness.probe, n.liveness.busyFor, n.liveness.scheduler, n.liveness.log = n.driver.Probe, n.driver.BusyFor, n.engine.Scheduler(), n.log
-	n.crls.Changed = n.engine.Scheduler().Notify
-	n.listeners = n.newListeners()
-	n.monitor = host.NewMonitor(n.engine.Alarms(), host.MachineGauges(n.connections, n.maxConnections), cfg)
-	n.plugins = plugins.NewSet(plugins.Options{
-		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.Always.With("node", n.name),
-		States: &pluginStates{n.meta, n.Config, n.peers}, Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
-		Gate: &n.gate, Dialer: n.sockets, Credentials: n.credentials, FileUser: n.takeover.findFileUser, CompleteReport: n.completeReport,
-	}, n.layers.plugins...)
-	return nil
 }
 
 // Services returns the management operations.

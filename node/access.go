@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
@@ -96,22 +95,4 @@ func (n *Node) membershipTime() time.Time {
 		return shared
 	}
 	return own
-}
-
-// accessMetrics returns the metrics of the access rules and of revocation.
-func (n *Node) accessMetrics() []impl.Metric {
-	revoked := n.engine.Revocations()
-	var firstDue int64
-	for _, c := range n.crls.All() {
-		if due := c.Lists().NextUpdate(); !due.IsZero() && (firstDue == 0 || due.Unix() < firstDue) {
-			firstDue = due.Unix()
-		}
-	}
-	return []impl.Metric{
-		{Name: "lacewing_crl_next_update_timestamp_seconds", Help: "When the first of the node's certificate revocation lists expires, as a Unix time, or 0 if there is none.", Value: float64(firstDue)},
-		{Name: "lacewing_access_rules_version", Help: "Version of the cluster's access rules that this node uses, or 0 if it uses its ACL file.", Value: float64(n.access.RulesInEffect().Version)},
-		{Name: "lacewing_subscriptions_revoked_total", Help: "Subscriptions that were suspended because the access rules deny them.", Counter: true, Value: float64(revoked.Subscriptions)},
-		{Name: "lacewing_access_check_delay_seconds", Help: "How long the oldest check of subscriptions has been waiting for a backend. Withdrawn rights end that much later.", Value: n.engine.AccessCheckDelay().Seconds()},
-		{Name: "lacewing_clients_revoked_total", Help: "Clients that were disconnected because of a deleted user, a changed password or superuser flag, a revoked certificate or a ban.", Counter: true, Value: float64(revoked.Clients)},
-	}
 }

@@ -1,9 +1,11 @@
 package node
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/tenantname"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -63,4 +65,22 @@ func (n *Node) isDemoted(c *engine.ClientInfo) bool {
 	byName, hasName := view.Credential("auth_username", c.Username)
 	byID, hasID := view.Credential("auth_clientid", c.ClientID)
 	return (hasName || hasID) && !byName.Superuser && !byID.Superuser
+}
+
+// lacksTenant reports whether a client has a tenant's prefix without belonging to that tenant. It has then logged in before the
+// engine knew the tenant.
+func (n *Node) lacksTenant(l engine.Login) bool {
+	return l.Tenant == "" && (n.engine.HasTenant(tenantname.Prefix(l.Username)) || n.engine.HasTenant(tenantname.Prefix(l.ClientID)))
+}
+
+// banned reports whether a client is banned.
+func (n *Node) banned(clientID, username string, ip netip.Addr) bool {
+	_, banned := n.meta.View().Banned(clientID, username, ip, n.banTime())
+	return banned
+}
+
+// bannedFolded reports whether a ban matches the client ID or username in another spelling, such as another case.
+func (n *Node) bannedFolded(clientID, username string) bool {
+	_, banned := n.meta.View().BannedFolded(clientID, username, n.banTime())
+	return banned
 }

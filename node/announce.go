@@ -2,6 +2,8 @@ package node
 
 import (
 	"fmt"
+	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -12,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/internal/alarm"
 	"github.com/lacewing-mqtt/lacewing/internal/bytesize"
+	"github.com/lacewing-mqtt/lacewing/internal/fileowner"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/internal/shell"
@@ -192,3 +195,44 @@ func (n *Node) announceClosedPorts(cfg *config.Config) {
 		n.logging.Always.Info("the cluster port is off until a cookie is set", "variable", "LACEWING_NODE__COOKIE")
 	}
 }
+
+// warnOtherOwner warns when root runs a node in the directory of another user, such as that of the service.
+func (n *Node) warnOtherOwner() {
+	if uid, gid, other := fileowner.Other(n.data.Path); other {
+		n.logging.Always.Warn("running as root in a data directory of another user, who cannot open the new files",
+			"data_dir", startup.Absolute(n.data.Path), "fix", fmt.Sprintf("chown -R %d:%d %s", uid, gid, startup.Absolute(n.data.Path)))
+	}
+}
+
+// warnPlatform warns about what an operating system other than Linux does differently. Call it before the listeners are opened.
+func warnPlatform(log *slog.Logger, goos string, cfg *config.Config) {
+	if goos == "linux" {
+		return
+	}
+	if goos == "windows" {
+		log.Warn("Windows is not supported, and a full disk or a power loss can lose data: use WSL 2 or a container")
+	}
+	if cfg.IsTiebreaker() {
+		return
+	}
+	// Unlike Linux, these systems let a node listen on all addresses while another program has the same port on one of them.
+	for _, l := range cfg.Listeners() {
+		host, port, err := net.SplitHostPort(l.Address)
+		if err != nil { // only a port
+			port = l.Address
+		}
+		if host != "" && !net.ParseIP(host).IsUnspecified() {
+			continue
+		}
+		address := net.JoinHostPort("127.0.0.1", port)
+		probe, err := net.Listen("tcp", address)
+		if err != nil {
+			log.Warn("cannot listen on loopback: local clients may reach another program", "listener", l.Key(), "address", address, "err", err)
+			continue
+		}
+		_ = probe.Close() // it has no connections
+	}
+}
+
+// IsInImage reports whether the process runs in Lacewing's container image.
+func IsInImage() bool { return host.IsInImage() }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"time"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -118,35 +121,6 @@ func (n *Node) joinCluster(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// ensureDefaultUsers calls createDefaultUsers now, or in the background as soon as the cluster has a leader.
-func (n *Node) ensureDefaultUsers(ctx context.Context) error {
-	n.goBackground(n.shareConfiguredCredentials)
-	if n.cluster == nil || n.meta.HasLeader() {
-		if err := n.createDefaultUsers(ctx); err == nil || !errors.Is(err, raftstore.ErrNoLeader) {
-			return err
-		}
-	}
-	n.goBackground(func(background context.Context) {
-		for {
-			if n.meta.Sync(background) {
-				err := n.createDefaultUsers(background)
-				if err == nil {
-					return
-				}
-				if background.Err() == nil && !errors.Is(err, raftstore.ErrNoLeader) {
-					n.log.Error("cannot create the default users", "err", err)
-				}
-			}
-			select {
-			case <-background.Done():
-				return
-			case <-time.After(500 * time.Millisecond):
-			}
-		}
-	})
-	return nil
-}
-
 // peers returns the other nodes of the cluster, for management operations.
 func (n *Node) peers() []admin.Node {
 	if n.cluster == nil {
@@ -179,16 +153,68 @@ func (n *Node) localForQuery(query string) (admin.Node, error) {
 	return n.localForPeers()
 }
 
-// handOverSessions begins a graceful shutdown by moving the sessions of connected clients to other nodes. It uses at
-// most half of the remaining time.
-func (n *Node) handOverSessions(ctx context.Context) {
-	if n.drain == nil {
-		return
+// openClusterPort is the advice for a node whose cluster port is confined.
+const openClusterPort = "set node.cookie to the same secret on all nodes, and restart the node"
+
+var errConfined = fmt.Errorf("%w: the cluster port listens only on loopback, because node.cookie is not set; %s", cluster.ErrRefused, openClusterPort)
+
+// clusterAddress returns the listen address of the cluster port. A node that has nothing to do with a cluster needs no cookie,
+// whatever its name is. Its port is then confined to loopback.
+func clusterAddress(cfg *config.Config, hostname string) (address string, isConfined bool) {
+	switch at := cfg.String("cluster.listen"); {
+	case strings.Contains(at, ":"):
+		return at, false
+	case at != "":
+		return ":" + at, false
 	}
-	n.drain.Stop()
-	if timeout := n.Config().Duration("cluster.handover_timeout"); timeout > 0 && isClosed(n.serving) && !n.restarting.Load() {
-		ctx, cancel := context.WithTimeout(ctx, min(timeout, timeLeft(ctx)/2))
-		defer cancel()
-		n.drain.HandOver(ctx)
+	address = net.JoinHostPort(strings.Trim(hostname, "[]"), cluster.DefaultPort)
+	if cfg.Secret("node.cookie").Reveal() == "" && isStandalone(cfg) && !cluster.IsLoopback(address) {
+		return net.JoinHostPort("127.0.0.1", cluster.DefaultPort), true
+	}
+	return address, false
+}
+
+// isStandalone reports whether the node neither looks for other nodes, nor has been in a cluster with any.
+func isStandalone(cfg *config.Config) bool {
+	dir := cfg.String("node.data_dir")
+	return !cluster.WaitsForPeers(cfg.String("cluster.discovery"), dir) && cluster.MemberMark(dir) == ""
+}
+
+// lacksCookie returns the error of a node that needs node.cookie.
+func lacksCookie(reason string) error {
+	return &StartError{Code: ExitConfig, What: reason + " and node.cookie is not set: set it to the same secret on all nodes, or set cluster.listen = off"}
+}
+
+// Deployments that come from EMQX often have one or two nodes, which needs no quorum there. These warnings appear at any log level.
+
+// countFounders returns the number of nodes that discovery needs to form a cluster, and the key that says so.
+func countFounders(cfg *config.Config) (count int, key string) {
+	switch cfg.String("cluster.discovery") {
+	case "static":
+		return len(slices.Compact(slices.Sorted(slices.Values(cfg.List("cluster.static.seeds"))))), "cluster.static.seeds"
+	case "dns":
+		return cfg.Int("cluster.dns.expect"), "cluster.dns.expect"
+	}
+	return 0, ""
+}
+
+func (n *Node) warnOfTwoNodes() {
+	cfg, size := n.Config(), len(n.meta.Members())
+	isOwnSeed := func(seed string) bool { return seed == n.name || strings.HasPrefix(seed, n.name+":") }
+	isFounder := cfg.String("cluster.discovery") == "dns" || slices.ContainsFunc(cfg.List("cluster.static.seeds"), isOwnSeed)
+	if founders, _ := countFounders(cfg); size == 0 && isFounder {
+		size = founders
+	}
+	if size == 2 {
+		n.logging.Always.Warn("the cluster has two nodes: while either is down, the other rejects clients with persistent sessions",
+			"node", n.name, "fix", "add a third node, which can be a small one with cluster.role = tiebreaker, or run a single node")
+	}
+}
+
+// warnOfUnformedCluster is called when the start has waited for a leader in vain.
+func (n *Node) warnOfUnformedCluster() {
+	if founders, key := countFounders(n.Config()); key != "" && n.meta.IsEmpty() {
+		n.logging.Always.Warn("rejecting all clients until the node has formed or joined a cluster", "node", n.name, "needed_nodes", founders,
+			"fix", "start that many nodes with the same cookie, or correct "+key)
 	}
 }

@@ -283,3 +283,32 @@ func (apiKeyRoles) Matches(verifier string, c configured.Credential) bool {
 func (s apiKeyRoles) Put(ctx context.Context, c configured.Credential, _ string) error {
 	return s.meta.SetApplicationRole(ctx, c.Name, c.Secret, nil)
 }
+
+// ensureDefaultUsers calls createDefaultUsers now, or in the background as soon as the cluster has a leader.
+func (n *Node) ensureDefaultUsers(ctx context.Context) error {
+	n.goBackground(n.shareConfiguredCredentials)
+	if n.cluster == nil || n.meta.HasLeader() {
+		if err := n.createDefaultUsers(ctx); err == nil || !errors.Is(err, raftstore.ErrNoLeader) {
+			return err
+		}
+	}
+	n.goBackground(func(background context.Context) {
+		for {
+			if n.meta.Sync(background) {
+				err := n.createDefaultUsers(background)
+				if err == nil {
+					return
+				}
+				if background.Err() == nil && !errors.Is(err, raftstore.ErrNoLeader) {
+					n.log.Error("cannot create the default users", "err", err)
+				}
+			}
+			select {
+			case <-background.Done():
+				return
+			case <-time.After(500 * time.Millisecond):
+			}
+		}
+	})
+	return nil
+}

@@ -126,3 +126,27 @@ func (n *Node) forgetSessions(cfg *config.Config) error {
 	}
 	return os.RemoveAll(n.data.File(StoreDir))
 }
+
+// followQueueMemory resizes the engine's budget for queues with the memory limit and the cluster.
+func (n *Node) followQueueMemory(ctx context.Context) {
+	for {
+		changed := n.meta.Watch(raftstore.Members)
+		n.engine.Backlog().SetMemory(n.queueMemory)
+		select {
+		case <-changed:
+		case <-n.memory.Resized():
+			n.log.Info("memory limit has changed", "memory", describeMemory(n.memory.Limit()))
+		case <-ctx.Done():
+			return
+		}
+		n.queueMemory = n.storeLimit.QueueMemory(n.memory.Limit())
+	}
+}
+
+// copiesBytes returns the disk space of the copies that this node stores for other nodes.
+func (n *Node) copiesBytes() int64 {
+	if n.replicator == nil {
+		return 0
+	}
+	return n.replicator.CopiesBytes()
+}

@@ -1,13 +1,7 @@
 package node
 
 import (
-	"context"
-	"crypto/x509"
-	"errors"
-
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
@@ -58,44 +52,6 @@ func (n *Node) Listening() []Listening { return n.listeners.Listening() }
 // Addr returns the address of a listener such as "mqtt:tcp external" or "http management", or "" if it is not open.
 // A wildcard address is replaced by the loopback address, so that the result can be dialed.
 func (n *Node) Addr(name string) string { return n.listeners.Addr(name) }
-
-// certificates returns the certificates of all listeners, including the cluster port.
-func (n *Node) certificates() []certs.InUse {
-	all := n.listeners.Certificates()
-	if n.clusterTLS != nil {
-		all = append(all, n.clusterTLS.InUse(diagnosis.ClusterListener))
-	}
-	return all
-}
-
-// certificatesToExpire returns the certificate of each listener that expires first.
-func (n *Node) certificatesToExpire() map[string]*x509.Certificate {
-	first := map[string]*x509.Certificate{}
-	for _, c := range n.certificates() {
-		first[c.Listener] = c.FirstToExpire()
-	}
-	return first
-}
-
-// ReloadCertificates reloads the certificates of all TLS listeners and of the cluster port. New handshakes use them.
-// A listener whose files are invalid keeps its previous certificate. It also reloads the CRL files, and disconnects the
-// clients that they revoke or whose CA is gone. For acme.domains, it checks whether a renewal is due, and retries a failed order.
-// Finally, it opens the listeners that have failed for a file.
-func (n *Node) ReloadCertificates() error {
-	errs := []error{n.reloadCRLs(), n.refreshACME()}
-	for _, c := range n.certificates() {
-		errs = append(errs, n.reportReload(c.Listener, c.Reload()))
-	}
-	return errors.Join(append(errs, n.engine.RecheckLogins(context.Background()), n.retryListeners())...)
-}
-
-func (n *Node) warnOfExpiredCertificates(ctx context.Context) {
-	for _, c := range n.certificates() {
-		if first := c.FirstToExpire(); first != nil && n.now().After(first.NotAfter) {
-			admin.Warn(ctx, "the certificate of %s has expired, so clients that verify it cannot connect", c.Listener)
-		}
-	}
-}
 
 // reservedDescriptors returns the number of file descriptors that client connections must leave free.
 func (n *Node) reservedDescriptors() int {

@@ -1,11 +1,14 @@
 package node
 
 import (
+	"cmp"
+	"context"
 	"math"
 	"net/http"
 	"net/netip"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/dashboard"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
@@ -26,6 +29,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/events"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/explain"
 	"github.com/lacewing-mqtt/lacewing/impl/services"
+	"github.com/lacewing-mqtt/lacewing/internal/controlsocket"
+	"github.com/lacewing-mqtt/lacewing/internal/sitereport"
 	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
@@ -176,4 +181,39 @@ func (n *Node) machineSampler() func() diagnosis.Machine {
 		}
 		return m
 	}
+}
+
+// openControlSocket serves the APIs for "lacewing ctl".
+func (n *Node) openControlSocket() error {
+	socket, err := controlsocket.Open(controlsocket.Options{
+		DataDir: n.data.Path, Listen: cmp.Or(n.sockets, cluster.SystemSockets()).Listen, PeerPrefix: impl.ControlPeer,
+	})
+	if err != nil {
+		return &StartError{What: "control socket " + n.data.File(controlsocket.Name), Err: err, Code: ExitData}
+	}
+	if socket.MovedBecause != nil {
+		n.log.Info("control socket moved out of the data directory", "path", socket.Addr().String(), "reason", startup.Cause(socket.MovedBecause))
+	}
+	n.listeners.ServeControl(socket, n.httpHandler(impl.Control), socket.Remove)
+	return nil
+}
+
+// completeReport implements CompleteReport of plugins.Env. The services exist before any plugin starts.
+func (n *Node) completeReport(ctx context.Context, bridge string, r *sitereport.Report) {
+	n.mgmt.services.Sites.CompleteReport(ctx, bridge, r)
+}
+
+// siteMetrics returns the totals of the sites, if the node is a hub.
+func (n *Node) siteMetrics() (all []impl.Metric) {
+	t, isHub := n.mgmt.services.Sites.Totals()
+	if !isHub {
+		return nil
+	}
+	const scope = " Each node has the value of the whole cluster."
+	for state, count := range map[string]int{"ok": t.Ok, "behind": t.Behind, "silent": t.Silent, "broken": t.Broken, "ignored": t.Ignored} {
+		all = append(all, impl.Metric{Name: "lacewing_sites", Help: "Sites that have a report, by state." + scope, Labels: map[string]string{"state": state}, Value: float64(count)})
+	}
+	return append(all,
+		impl.Metric{Name: "lacewing_sites_queued_messages", Help: "Messages that are queued at the sites, by their current reports." + scope, Value: float64(t.Queue)},
+		impl.Metric{Name: "lacewing_sites_queue_age_seconds", Help: "Age of the oldest queued message in a current report of a site." + scope, Value: float64(t.QueueAge)})
 }

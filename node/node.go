@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -23,7 +22,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/services"
 	"github.com/lacewing-mqtt/lacewing/internal/configured"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
-	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
 	"github.com/lacewing-mqtt/lacewing/node/internal/autotls"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/datadir"
@@ -31,6 +29,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/node/internal/logging"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/node/internal/storelimit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -217,139 +216,38 @@ func hostOf(name string) string {
 	return host
 }
 
-// Run waits until ctx ends or the node fails, and then closes the node within [Node.ShutdownTimeout]. If the error
-// matches [ErrRestart], the caller should start the node again.
-func (n *Node) Run(ctx context.Context) error {
-	failure := n.wait(ctx)
-	return errors.Join(failure, n.shutdown(ctx))
-}
-
-// wait returns nil when ctx ends, or the error when the node fails.
-func (n *Node) wait(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return nil
-	case failure := <-n.failed:
-		if errors.Is(failure, ErrRestart) {
-			n.log.Warn("restarting the node", "reason", failure)
-			return failure
-		}
-		n.log.Error("fatal error: shutting down", "err", failure)
-		return failure
-	}
-}
-
-func (n *Node) shutdown(ctx context.Context) error {
-	deadline, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.ShutdownTimeout())
-	defer cancel()
-	return n.Close(deadline)
-}
-
-// ShutdownTimeout returns how long a graceful shutdown may take.
-func (n *Node) ShutdownTimeout() time.Duration { return n.Config().Duration("node.shutdown_timeout") }
-
-// Close shuts the node down gracefully. It stops accepting connections, disconnects the clients, stops the plugins
-// and the HTTP listeners, closes the stores and flushes the log. When ctx ends, whatever is still open is closed
-// without waiting. Later calls return the result of the first.
-func (n *Node) Close(ctx context.Context) error {
-	n.closeOnce.Do(func() {
-		close(n.closing)
-		n.closeErr = n.close(ctx)
-		n.memoryLimit.Release()
-		rulesql.StopIdleWorkers()
-		n.logging.Flush()
-	})
-	return n.closeErr
-}
-
-// close stops the components, from the listeners to the stores. A step that fails does not prevent the later ones. It also
-// cleans up after a failed start, so any component may be nil.
-func (n *Node) close(ctx context.Context) error {
-	var errs []error
-	try := func(what string, err error) {
-		if err != nil {
-			errs = append(errs, fmt.Errorf("stop %s: %w", what, err))
-		}
-	}
-	if n.listeners != nil {
-		try("listeners", n.listeners.StopAccepting())
-	}
-	if n.mgmt.server != nil && !n.restarting.Load() {
-		quarter, cancel := context.WithTimeout(ctx, timeLeft(ctx)/4)
-		n.mgmt.server.Drain(quarter)
-		cancel()
-	}
-	n.handOverSessions(ctx) // it needs the engine and the links
-	isGraceful := isClosed(n.serving) && !n.restarting.Load()
-	if isGraceful { // a damaged journal can be rewritten only while the engine has its content
-		try("store", n.saveJournal(ctx))
-	}
-	if n.replicator != nil {
-		n.replicator.Stop(ctx, isGraceful)
-	}
-	if n.engine != nil {
-		// The plugins are still running, so they see the wills and the last messages. The engine gets only half of the
-		// time, so that a client that does not read cannot use up the time of the later steps.
-		half, cancel := context.WithTimeout(ctx, timeLeft(ctx)/2)
-		err := n.engine.Close(half)
-		cancel()
-		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-			n.log.Warn("shutdown: some clients did not read their last messages in time")
-			err = nil
-		}
-		try("engine", err)
-		n.flushRegistry(ctx)
-		if isClosed(n.serving) {
-			n.mgmt.services.Tenants.RecordTraffic(ctx)
-		}
-	}
-	if n.plugins != nil {
-		try("plugins", n.plugins.Close(ctx))
-	}
-	if n.listeners != nil {
-		try("HTTP", n.listeners.CloseHTTP())
-	}
-	if n.driver != nil {
-		try("connections", n.driver.Close(ctx))
-	}
-	// The background work uses the registry and both stores, so it ends before they close.
-	n.stopBackground()
-	n.background.Wait()
-	if n.registry != nil {
-		n.registry.Close()
-	}
-	if n.engine != nil {
-		// Other nodes can still call the engine, and a closed store ignores the changes that they ask for.
-		n.engine.Halt()
-	}
-	if n.replicator != nil {
-		try("store", n.replicator.Close())
-	} else if n.journal != nil {
-		try("store", n.journal.Close())
-	}
-	if isGraceful {
-		try("metadata", n.meta.SaveBeforeClose(ctx))
-	}
-	if n.cluster != nil {
-		if n.meta != nil && n.meta.Leads() { // this spares the other nodes an election timeout
-			if err := n.meta.HandOver(); err != nil {
-				n.log.Debug("leadership transfer failed", "err", err)
-			}
-		}
-		try("cluster", n.cluster.Close())
-	}
-	if n.meta != nil {
-		try("metadata", n.meta.Close())
-	}
-	return errors.Join(errs...)
-}
-
-// timeLeft returns the time until the deadline of ctx, but at most a minute.
-func timeLeft(ctx context.Context) time.Duration {
-	if deadline, ok := ctx.Deadline(); ok {
-		return min(time.Until(deadline), time.Minute)
-	}
-	return time.Minute
-}
-
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// Exit codes of the command. They tell a supervisor whether a restart may help.
+const (
+	ExitOK     = startup.ExitOK     // 0: graceful shutdown
+	ExitFault  = startup.ExitFault  // 1: a failure at run time, or any error that has no other code
+	ExitUsage  = startup.ExitUsage  // 2: invalid command line
+	ExitConfig = startup.ExitConfig // 3: invalid configuration, ACL file or certificate
+	ExitListen = startup.ExitListen // 4: a listener could not bind its address
+	ExitData   = startup.ExitData   // 5: the data directory is not writable, is in use, or has a newer format
+	ExitForced = startup.ExitForced // 6: ended by a second signal, or the shutdown timed out
+)
+
+// StartError explains to an operator why a node cannot start. Its field What is a one-line description, Err is the
+// cause or nil, and Code is the exit code.
+type StartError = startup.Error
+
+// ExitCode returns the exit code of the command for err.
+func ExitCode(err error) int {
+	if err == nil {
+		return ExitOK
+	}
+	if e, ok := errors.AsType[*StartError](err); ok {
+		return e.Code
+	}
+	return ExitFault
+}
+
+// asStartError wraps err in a StartError unless it contains one.
+func asStartError(err error) error {
+	if _, ok := errors.AsType[*StartError](err); ok {
+		return err
+	}
+	return &StartError{What: "the node cannot start", Err: err, Code: ExitConfig}
+}

@@ -2,10 +2,10 @@ package node
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
-	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -85,45 +85,17 @@ func (n *Node) flushRegistry(ctx context.Context) {
 	n.registry.Flush(ctx)
 }
 
-// registryMetrics returns the registry's Prometheus metrics.
-func (n *Node) registryMetrics() []impl.Metric {
-	if n.registry == nil {
+// prepareForStreams returns an error while a stream that this node creates could be a second one of its name in the cluster.
+func (n *Node) prepareForStreams() error {
+	if n.cluster == nil {
 		return nil
 	}
-	s := n.registry.Stats()
-	arriving, leaving := n.engine.Moves()
-	gauge := func(name, help string, v int64) impl.Metric {
-		return impl.Metric{Name: "lacewing_registry_" + name, Help: help, Value: float64(v)}
+	if err := n.cluster.CheckMembership(); err != nil || len(n.meta.Members()) == 1 {
+		return err
 	}
-	counter := func(name, help string, v int64) impl.Metric {
-		f := gauge(name+"_total", help, v)
-		f.Counter = true
-		return f
+	if !n.cluster.HasLiveness() {
+		return errors.New("the cluster has not marked its nodes as up yet")
 	}
-	return []impl.Metric{
-		gauge("epoch", "Epoch of the liveness table, which records which nodes are up.", int64(s.Epoch)),
-		gauge("entries", "Clients whose home node this node tracks as a shard's owner or backup owner.", s.Entries),
-		gauge("unsettled", "Claims that this node has granted and that are not settled yet.", s.Unsettled),
-		gauge("outbox", "Registry reports queued for other nodes.", s.Outbox),
-		gauge("unready_shards", "Shards that are still loading sessions from other nodes.", s.Unready),
-		gauge("unsure_shards", "Shards owned by this node for which some member has not reported its sessions, usually because it is down.", s.Unsure),
-		gauge("transfer_bytes", "Memory for the messages that this node and its guests forward for moving sessions. Further moves wait while it is high.", n.engine.TransferStats().Bytes),
-		gauge("wills_waiting", "Pending wills of clients whose node is down.", s.Waiting),
-		counter("claims", "Claims granted for clients of this node.", s.Claims),
-		counter("claims_refused", "Claims for clients of this node that failed or timed out.", s.Refused),
-		counter("claims_alone", "Clients accepted without a claim because this node had no quorum.", s.Alone),
-		counter("grants", "Claims that this node granted as a shard's owner.", s.Granted),
-		counter("grants_busy", "Claims that this node asked to retry because the client ID or its shard was busy.", s.Busy),
-		counter("grants_lapsed", "Granted claims that expired without being settled.", s.Lapsed),
-		counter("wills_published", "Wills published for clients whose node is down.", s.Published),
-		counter("wills_too_large", "Wills that were too large to replicate to another node.", s.LargeWills),
-		counter("discards_sent", "Orders sent to discard an outdated session.", s.Discards),
-		counter("discarded", "Sessions discarded because the client has a newer session on another node.", s.Discarded),
-		counter("pulled", "Registry entries loaded from home nodes after shards were reassigned.", s.Pulled),
-		counter("overflows", "Times a report queue overflowed, which forces a full resynchronization.", s.Overflows),
-		counter("failed_calls", "Failed registry calls to other nodes.", s.FailedCalls),
-		gauge("sessions_arriving", "Sessions that have moved to this node and still receive messages through their previous node.", int64(arriving)),
-		gauge("sessions_leaving", "Sessions that have moved away and for which this node still forwards messages.", int64(leaving)),
-		counter("homes_lost", "Clients that got an empty session because their home node was down.", n.engine.LostHomes()),
-	}
+	n.engine.SetHomes(n.registry) // followRegistry may not have noticed yet
+	return nil
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -105,19 +104,4 @@ func (n *Node) confirmRevocation(ctx context.Context, c admin.Credential) (sourc
 		}
 	}
 	return "", nil
-}
-
-// applyRestored applies restored metadata. The file of API keys takes precedence over it, so that a
-// secret that was replaced since the backup does not work again.
-func (n *Node) applyRestored(ctx context.Context) (notes []string, err error) {
-	notes, addressErr := n.confineForeignListeners(ctx)
-	err = n.applyReplaced(ctx)
-	if err == nil {
-		err = n.access.CheckFileIsPresent()
-	}
-	err = errors.Join(addressErr, err, n.layers.convertMetadata(ctx), n.credentials.Forget())
-	if keysErr := (defaultUsers{n.layers, n.credentials}).applyAPIKeys(ctx); keysErr != nil {
-		n.log.Error("cannot apply the file of API keys after the restore: the keys of the backup are in effect", "err", keysErr)
-	}
-	return append(notes, n.takeover.importUsersAfterRestore(ctx)...), err
 }

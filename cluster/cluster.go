@@ -145,9 +145,9 @@ type Cluster struct {
 	unique    context.Context // see Unique
 	endUnique context.CancelCauseFunc
 
-	unreviewed atomic.Bool               // the node is alone, and ReviewDiscovery has not decided about it
-	reviewed   chan struct{}             // tells the reconcile loop that it has
-	lone       atomic.Pointer[loneState] // nil unless it is still alone; written under membershipMu
+	unreviewed atomic.Bool                   // the node is alone, and ReviewDiscovery has not decided about it
+	reviewed   chan struct{}                 // tells the reconcile loop that it has
+	ranAlone   atomic.Pointer[ranAloneState] // nil unless it is still alone; written under membershipMu
 
 	mu             sync.Mutex
 	raft           *raftLayer              // guarded by mu: the transport of the running Raft instance
@@ -165,7 +165,7 @@ type Cluster struct {
 	disturbedAt    time.Time               // guarded by mu: see isDisturbed
 	disturbedSince time.Time               // guarded by mu: when that disturbance began
 	arbiter        arbiter                 // guarded by mu
-	aside          verdict                 // guarded by mu
+	exclusions     verdict                 // guarded by mu
 	own            *Home                   // guarded by mu: nil until the engine has started
 	homes          map[string]*Home        // guarded by mu: own and the guests, by ID
 	loads          map[string]api.PeerLoad // guarded by mu: the journals that this node is loading, by home ID
@@ -342,7 +342,7 @@ func (c *Cluster) Start(s *raftstore.Store) {
 	c.restoreStaleness(s.HasLostEntries())
 	c.unreviewed.Store(true) // first, because other nodes get answers as soon as there is a store
 	c.store.Store(s)
-	c.unreviewed.Store(c.isLone())
+	c.unreviewed.Store(c.hasOnlyRunAlone())
 	c.checkOwnAddress()
 	c.restoreRetirement(s)
 	c.checkSuperseded()

@@ -69,9 +69,9 @@ func (c *Cluster) diskLoop(ctx context.Context) {
 		} else if wasHung && !hung {
 			c.log.Warn("disk responds again", "dir", c.o.Dir)
 		}
-		s.Suspend(hung || c.standsAside())
+		s.Suspend(hung || c.isSelfExcluded())
 		if r := c.replicator.Load(); r != nil && hung && c.ready.Load() {
-			r.stepAside()
+			r.yieldHomes()
 		}
 	}
 }
@@ -220,8 +220,8 @@ func (c *Cluster) setDiskAlarm(node string, wait time.Duration) {
 			"accepts writes. If the disk or its files are lost, stop the node and start it with an empty data directory.", hungAfter.Seconds())))
 }
 
-// stepAside has the other nodes adopt the homes that this node hosts, if they can. It is for a node whose disk hangs.
-func (r *Replicator) stepAside() {
+// yieldHomes has the other nodes adopt the homes that this node hosts, if they can. It is for a node whose disk hangs.
+func (r *Replicator) yieldHomes() {
 	row, _ := r.s.View().Home(r.own.id)
 	others := 0
 	for _, k := range row.Copies {

@@ -33,7 +33,7 @@ type peer struct {
 	failedAt  time.Time        // when the first of the failed heartbeats was sent
 	refusedAt time.Time        // since when it has refused connections, or zero
 	stream    *heartbeatStream // nil if there is none; belongs to the poll in flight, if any
-	gone      bool             // it has done so for long enough; see isGone
+	exited    bool             // it has done so for long enough; see hasExited
 	ended     bool             // since its last response, its machine has closed or refused a connection
 	silent    bool             // the last heartbeat that failed got no answer from its machine
 	stalledAt time.Time        // when it last reported a long stall of its disk
@@ -42,11 +42,11 @@ type peer struct {
 	roundTrip time.Duration // of the last heartbeat that has succeeded
 	clock     clockOffset
 
-	saidFarewell bool      // the process that was ready last has announced a graceful shutdown
-	alarmName    string    // the name in the alarms about it
-	isApart      bool      // the last heartbeat that failed was answered from another cluster
-	isRival      bool      // this node has had a leader long after disownedAt, so both clusters run
-	disownedAt   time.Time // since when it follows another leader and denies that this node is a member, or zero
+	announcedShutdown bool      // the process that was ready last has announced a graceful shutdown
+	alarmName         string    // the name in the alarms about it
+	isApart           bool      // the last heartbeat that failed was answered from another cluster
+	isRival           bool      // this node has had a leader long after disownedAt, so both clusters run
+	disownedAt        time.Time // since when it follows another leader and denies that this node is a member, or zero
 }
 
 // heartbeatLoop polls the state of every other member once per interval, and sooner when a connection has ended.
@@ -66,13 +66,13 @@ func (c *Cluster) heartbeatLoop(ctx context.Context) {
 					c.poll(ctx, m, p)
 					c.collectClocks()
 					c.updateStaleness()
-					c.actOnGone()
+					c.actOnExits()
 					c.checkPath(ctx, m, p)
 				})
 			}
 		}
 		members, v := s.Members(), s.View()
-		c.updateAside(members)
+		c.updateExclusions(members)
 		c.passLeadership(members, v)
 		c.updateDisturbance(members, v.Liveness())
 		c.reviewClocks()
@@ -136,7 +136,7 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 	defer c.mu.Unlock()
 	p.polling = false
 	if err != nil {
-		p.saidFarewell = p.saidFarewell || c.hasRecordedShutdown(m.ID)
+		p.announcedShutdown = p.announcedShutdown || c.hasRecordedShutdown(m.ID)
 		c.noteFailure(p, asked, err)
 		return
 	}
@@ -149,7 +149,7 @@ func (c *Cluster) poll(ctx context.Context, m raftstore.Member, p *peer) {
 	}
 	p.lastSeen = time.Now()
 	p.lastError = ""
-	p.refusedAt, p.gone, p.ended = time.Time{}, false, false
+	p.refusedAt, p.exited, p.ended = time.Time{}, false, false
 	c.noteContact(p.lastSeen)
 	c.noteVerdict(p)
 	if c.peerDiskWait(p) >= hungAfter/2 {
@@ -211,7 +211,7 @@ func (c *Cluster) updateAlarms() (pending bool) {
 			// A member that other nodes reach is not down. Once it is logged as down, only a broken link or its own response ends
 			// that.
 			x.down = failing && (p.logged == loggedDown || !c.isReachedByPeer(id)) && !c.isOnlyLinkBroken(id, p)
-			x.disk, x.aside = c.peerDiskWait(p), c.isAside(id)
+			x.disk, x.aside = c.peerDiskWait(p), c.isExcluded(id)
 			x.broken, x.slow = c.describeLink(id, p)
 		}
 		switch {
@@ -239,13 +239,13 @@ func (c *Cluster) updateAlarms() (pending bool) {
 	removed, removedBy := c.isRemovedLocked(), c.removedBy
 	c.mu.Unlock()
 	c.setDiskAlarm(c.o.Node, c.diskWaitOf(c.self))
-	c.setAsideAlarm(c.o.Node, c.standsAside())
+	c.setExclusionAlarm(c.o.Node, c.isSelfExcluded())
 	for _, v := range all {
 		if v.name == "" {
 			continue
 		}
 		c.setDiskAlarm(v.name, v.disk)
-		c.setAsideAlarm(v.name, v.aside && !v.down)
+		c.setExclusionAlarm(v.name, v.aside && !v.down)
 		c.setAlarmFor(alarm.LinkBroken, v.name, v.broken)
 		c.setAlarmFor(alarm.LinkSlow, v.name, v.slow)
 		c.setAlarmFor(alarm.NodeDown, v.name, v.outage)
@@ -303,13 +303,13 @@ func (p *peer) logShutdown(log *slog.Logger) {
 // logRestart logs that a member is ready with a new process, unless this node has seen no earlier one. It ends a graceful shutdown.
 func (p *peer) logRestart(log *slog.Logger, version string) {
 	level := slog.LevelWarn
-	if p.saidFarewell {
+	if p.announcedShutdown {
 		level = slog.LevelInfo
 	}
 	if p.boot != "" {
 		log.Log(context.Background(), level, "node has restarted", "peer_node", p.name, "version", version)
 	}
-	p.saidFarewell = false
+	p.announcedShutdown = false
 	if p.logged == loggedShutdown {
 		p.logged = noOutage
 	}
@@ -385,7 +385,7 @@ func (c *Cluster) mayBeStarting(id string) bool {
 	defer c.mu.Unlock()
 	p := c.peers[id]
 	switch {
-	case c.isAside(id):
+	case c.isExcluded(id):
 		return false
 	case p == nil || p.state.Id == "":
 		return true
@@ -433,19 +433,19 @@ func (c *Cluster) State(caller string) (api.PeerState, error) {
 	defer c.mu.Unlock()
 	out.Roll, out.Reaches = c.roster, new(c.reaches())
 	if c.isFirstHand(time.Now()) {
-		out.Aside = new(c.aside.nodes)
+		out.Aside = new(c.exclusions.nodes)
 	}
 	if len(c.loads) > 0 {
 		out.Loading = new(maps.Clone(c.loads))
 	}
-	var gone []string
+	var exited []string
 	for id, p := range c.peers {
-		if p.gone {
-			gone = append(gone, id)
+		if p.exited {
+			exited = append(exited, id)
 		}
 	}
-	if gone != nil {
-		out.Gone = &gone
+	if exited != nil {
+		out.Gone = &exited
 	}
 	// A stale node that lacks the current liveness table cannot serve its registry shards, so it must be marked down.
 	epoch := s.View().Liveness().Epoch

@@ -33,11 +33,11 @@ func (c *Cluster) reconcileLoop(ctx context.Context) {
 	var failures failureLog
 	for {
 		leadership, members := s.Watch(raftstore.Leadership), s.Watch(raftstore.Members)
-		note, settled, lone := "", false, false
+		note, settled, isStillAlone := "", false, false
 		if c.membershipMu.TryLock() { // otherwise a join, leave or admission is in progress
 			var err error
 			note, err = c.reconcile(ctx)
-			lone = c.watchLone(ctx)
+			isStillAlone = c.watchForRival(ctx)
 			c.membershipMu.Unlock()
 			if err != nil && ctx.Err() == nil {
 				note = strings.TrimPrefix(note+": "+err.Error(), ": ")
@@ -72,7 +72,7 @@ func (c *Cluster) reconcileLoop(ctx context.Context) {
 			c.raiseAlarm(alarm.ClusterNoLeader.New(c.describeNoLeader()))
 		}
 		next := c.nextRound(!settled, reconcileInterval)
-		if lone {
+		if isStillAlone {
 			next = c.nextRound(true, c.o.Heartbeat)
 		}
 		select {
@@ -462,7 +462,7 @@ func (c *Cluster) Join(request context.Context, target string, force bool, prepa
 		// Fall back to a single-node cluster. The old metadata is already gone.
 		return errors.Join(err, c.removeMarker(joiningFile), s.Forget(true))
 	}
-	c.endLone()
+	c.endIsolation()
 	err = errors.Join(err, c.endRetirement())
 	if err == nil {
 		err = c.awaitMembership(request)

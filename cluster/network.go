@@ -195,7 +195,7 @@ func (c *Cluster) setAlarmFor(d *alarm.Definition, node, summary string) {
 func (c *Cluster) describeNetwork(m *api.ClusterMember) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.isAside(m.Id) {
+	if c.isExcluded(m.Id) {
 		m.Aside = new(true)
 	}
 	p := c.peers[m.Id]

@@ -18,7 +18,7 @@ type notes struct {
 	State         gate.State        `json:"state,omitempty"`          // only in the response
 	Left          bool              `json:"left,omitempty"`           // only in the request: the sender has left the cluster, and asks for Votes
 	Expected      bool              `json:"expected,omitempty"`       // only in the request; see Cluster.noteExpected
-	Farewell      bool              `json:"farewell,omitempty"`       // only in the request; see Cluster.sayFarewell
+	ShuttingDown  bool              `json:"farewell,omitempty"`       // only in the request; see Cluster.announceShutdown
 	Split         bool              `json:"split,omitempty"`          // only in the request; see Cluster.checkSplit
 	RequiresLogin bool              `json:"requires_login,omitempty"` // only in the response
 	Votes         *votes            `json:"votes,omitempty"`          // only in the response, once the responder knows that the sender has left
@@ -60,8 +60,8 @@ func (c *Cluster) answerNotes(conn net.Conn, from Hello) {
 	var theirs notes
 	if conn.SetDeadline(time.Now().Add(handshakeTimeout)) == nil && json.NewDecoder(io.LimitReader(conn, maxNotes)).Decode(&theirs) == nil {
 		c.stopping.note(from.ID, theirs.Stop)
-		if theirs.Farewell {
-			c.noteFarewell(from.ID)
+		if theirs.ShuttingDown {
+			c.noteShutdown(from.ID)
 		}
 		own := notes{Stop: c.stopping.own(), State: c.stateOf(c.self), Sources: c.mux.copySources()}
 		own.RequiresLogin = c.o.RequiresLogin != nil && c.o.RequiresLogin()

@@ -133,7 +133,7 @@ func (c *Cluster) replication(silent map[string]bool, states map[string]gate.Sta
 	racks, up, writable := map[string]string{}, map[string]bool{}, map[string]bool{}
 	for _, m := range members {
 		racks[m.ID], up[m.ID] = m.Rack, m.ID == c.self || c.isAlive(m.ID)
-		writable[m.ID] = c.canWrite(m.ID) && !c.isGone(m.ID) && !silent[m.ID]
+		writable[m.ID] = c.canWrite(m.ID) && !c.hasExited(m.ID) && !silent[m.ID]
 	}
 	serving := v.HomeLiveness()
 	for _, id := range s.HomeIDs() {
@@ -203,7 +203,7 @@ func (c *Cluster) describeUncertainty(members []raftstore.Member, silent map[str
 	switch {
 	case len(members) < 2:
 		return ""
-	case c.standsAside():
+	case c.isSelfExcluded():
 		return "The state of the copies cannot be confirmed, because this node has stepped aside and sees only a part of the cluster."
 	case !c.canWrite(c.self) || silent[c.self]:
 		return "The state of the copies cannot be confirmed, because the disk of this node does not respond."

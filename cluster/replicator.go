@@ -151,7 +151,7 @@ func (r *Replicator) Start(h *Home) {
 		h.Open()
 		r.c.SetReady(true)
 	}
-	mustWait := func() bool { return r.c.standsAside() || r.isPending() }
+	mustWait := func() bool { return r.c.isSelfExcluded() || r.isPending() }
 	atOnce := j.Ready()
 	if mustWait() {
 		atOnce = nil
@@ -339,10 +339,10 @@ const graceTimeout = time.Second
 func (r *Replicator) Stop(ctx context.Context, graceful bool) {
 	r.stop()
 	r.background.Wait()
-	var farewell sync.WaitGroup
-	defer farewell.Wait()
+	var notice sync.WaitGroup
+	defer notice.Wait()
 	if graceful {
-		farewell.Go(func() { r.c.sayFarewell(ctx) })
+		notice.Go(func() { r.c.announceShutdown(ctx) })
 	}
 	row, _ := r.s.View().Home(r.own.id)
 	if !graceful || r.own.journal.Cause() != nil || !row.Replicated() || row.Adopted {

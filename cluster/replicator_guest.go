@@ -156,7 +156,7 @@ func (r *Replicator) withdrawVote(ctx context.Context, row raftstore.Home) {
 // counts until it is marked down. So does the leader until it has a successor, who can record an adoption.
 func (r *Replicator) isServed(v raftstore.View, row raftstore.Home) bool {
 	_, up := v.HomeLiveness().Up[row.ID]
-	return up && (row.GraceMillis > 0 || row.Host == r.s.Leader() || !r.c.isGone(row.Host))
+	return up && (row.GraceMillis > 0 || row.Host == r.s.Leader() || !r.c.hasExited(row.Host))
 }
 
 var errCopyDamaged = errors.New("this node's copy is damaged")
@@ -216,7 +216,7 @@ func (r *Replicator) graceFor(row raftstore.Home) time.Duration {
 // rankFor returns how many running voters try to adopt a home before this node does.
 func (r *Replicator) rankFor(row raftstore.Home) int {
 	up := r.s.View().Liveness().Up
-	voters := slices.DeleteFunc(row.Voters(), func(node string) bool { return up[node].Boot == "" || r.c.isGone(node) })
+	voters := slices.DeleteFunc(row.Voters(), func(node string) bool { return up[node].Boot == "" || r.c.hasExited(node) })
 	slices.SortFunc(voters, func(a, b string) int {
 		return cmp.Or(compareRoles(r.c.IsTiebreaker(a), r.c.IsTiebreaker(b)), cmp.Compare(registry.Affinity(row.ID, b), registry.Affinity(row.ID, a)))
 	})
@@ -237,7 +237,7 @@ func (r *Replicator) campaign(ctx context.Context, home string) (*replica.Journa
 		v := r.s.View()
 		row, _ := v.Home(home)
 		_, up := v.HomeLiveness().Up[home]
-		return up && r.c.isAlive(row.Host) && !r.c.isGone(row.Host)
+		return up && r.c.isAlive(row.Host) && !r.c.hasExited(row.Host)
 	}
 	watcher.Go(func() {
 		defer cancel()

@@ -264,8 +264,8 @@ func (r *Replicator) maintainOwn(ctx context.Context) error {
 	case row.Adopted:
 		r.giveUp(errAdopted)
 		return nil
-	case r.c.standsAside() && r.Replicated():
-		r.giveUp(errAside)
+	case r.c.isSelfExcluded() && r.Replicated():
+		r.giveUp(errExcluded)
 		r.copies.Resign()
 		return nil
 	case !r.s.HasLeader():
@@ -307,7 +307,7 @@ func (r *Replicator) isPending() bool {
 func (r *Replicator) needsFirstCopies() bool {
 	select {
 	case <-r.own.journal.Ready():
-		return r.isPending() && !r.c.standsAside()
+		return r.isPending() && !r.c.isSelfExcluded()
 	default:
 		return false
 	}

@@ -223,7 +223,7 @@ func (c *Cluster) IsWith(ctx context.Context, target string) bool {
 // noteExpected handles the notice that this node has the name and the address of a member of the sender's cluster.
 func (c *Cluster) noteExpected(by Hello) {
 	s := c.store.Load()
-	if s == nil || c.o.OnExpected == nil || c.unreviewed.Load() || c.left.Load() || c.lone.Load() != nil {
+	if s == nil || c.o.OnExpected == nil || c.unreviewed.Load() || c.left.Load() || c.ranAlone.Load() != nil {
 		return
 	}
 	if s.IsAlone() && s.View().Liveness().Epoch == 0 {

@@ -263,7 +263,7 @@ func (c *Cluster) findHeirs(members []raftstore.Member, v raftstore.View) (heirs
 	defer c.mu.Unlock()
 	running, up := c.runningNodes(members, v), v.Liveness().Up
 	for id := range up {
-		if _, runs := running[id]; !runs || c.isAside(id) {
+		if _, runs := running[id]; !runs || c.isExcluded(id) {
 			return nil
 		}
 	}
@@ -272,8 +272,8 @@ func (c *Cluster) findHeirs(members []raftstore.Member, v raftstore.View) (heirs
 		if p == nil || m.Tiebreaker || !m.Voter || up[m.ID].Boot == "" {
 			continue
 		}
-		isConnected := p.isReached() && c.arbiter.unreachableFrom(m.ID, c.aside.nodes, time.Now()) == nil
-		if isConnected && p.state.Boot != nil && !p.saidFarewell {
+		isConnected := p.isReached() && c.arbiter.unreachableFrom(m.ID, c.exclusions.nodes, time.Now()) == nil
+		if isConnected && p.state.Boot != nil && !p.announcedShutdown {
 			heirs = append(heirs, m)
 		}
 	}

@@ -120,7 +120,7 @@ func (n *Node) reviewDiscovery(ctx context.Context) error {
 	if n.cluster == nil {
 		return nil
 	}
-	err := n.cluster.ReviewDiscovery(ctx, cluster.LoneOptions{OwnData: n.listOwnData, Isolate: func(reason error) { n.gate.Set(gate.Lone, reason) }})
+	err := n.cluster.ReviewDiscovery(ctx, cluster.DiscoveryOptions{OwnData: n.listOwnData, Isolate: func(reason error) { n.gate.Set(gate.Lone, reason) }})
 	if err != nil && ctx.Err() == nil && !errors.Is(err, cluster.ErrReset) {
 		return n.data.Unusable(err)
 	}

@@ -50,7 +50,7 @@ func (n *Node) status() gate.Status {
 	// The components below are asked only while the node runs, because the start may not have built them yet.
 	isRunning := facts[gate.Starting] == nil
 	if n.cluster != nil && isRunning {
-		outage := cmp.Or(n.cluster.CheckAside(), n.cluster.CheckMembership()) // it explains why a new member makes no progress
+		outage := cmp.Or(n.cluster.CheckExclusion(), n.cluster.CheckMembership()) // it explains why a new member makes no progress
 		facts[gate.CatchingUp] = reasonIf(isCatchingUp, cmp.Or(outage, facts[gate.CatchingUp]))
 		facts[gate.Drain] = reasonIf(n.drain.Status() != nil, errDraining)
 		facts[gate.NoQuorum] = cmp.Or(outage, n.replicator.CheckReady(), n.checkMinority())

@@ -11,8 +11,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Every pair of serving nodes needs a link. If one stays broken, the leader tells one of its ends to step aside: that node stops serving
-// and has its home adopted, but it keeps its votes and its copies.
+// Every pair of serving nodes needs a link. If one stays broken, the leader excludes one of its ends. In the manual's words, that
+// node steps aside: it stops serving and has its home adopted, but it keeps its votes and its copies.
 //
 // Invariant: the leader never steps aside, only one end of a link does so because of that link, and a majority of the members keeps serving.
 // A tiebreaker needs no link while the servers have theirs, so it neither steps aside nor makes a server do so.
@@ -26,7 +26,7 @@ const (
 	forgetAfter = 600 // without a relapse
 )
 
-var errAside = errors.New("the node has stepped aside, because its link to another node is broken")
+var errExcluded = errors.New("the node has stepped aside, because its link to another node is broken")
 
 // A runningNode is a member that the leader reaches, directly or according to another member.
 type runningNode struct {
@@ -69,10 +69,10 @@ func (a *arbiter) observe(running map[string]runningNode, now time.Time) {
 }
 
 // unreachableFrom returns the serving nodes whose link to id has been broken since before the given time, in order.
-func (a *arbiter) unreachableFrom(id string, aside []string, before time.Time) (ends []string) {
+func (a *arbiter) unreachableFrom(id string, excluded []string, before time.Time) (ends []string) {
 	for pair, since := range a.brokenSince {
 		i := slices.Index(pair[:], id)
-		if i >= 0 && !since.After(before) && !slices.Contains(aside, pair[1-i]) {
+		if i >= 0 && !since.After(before) && !slices.Contains(excluded, pair[1-i]) {
 			ends = append(ends, pair[1-i])
 		}
 	}
@@ -81,11 +81,11 @@ func (a *arbiter) unreachableFrom(id string, aside []string, before time.Time) (
 }
 
 // serversUnreachableFrom is unreachableFrom for the links between two servers.
-func (a *arbiter) serversUnreachableFrom(id string, aside []string, before time.Time) []string {
+func (a *arbiter) serversUnreachableFrom(id string, excluded []string, before time.Time) []string {
 	if id == a.tiebreaker {
 		return nil
 	}
-	return a.unreachableFrom(id, append([]string{a.tiebreaker}, aside...), before)
+	return a.unreachableFrom(id, append([]string{a.tiebreaker}, excluded...), before)
 }
 
 // separatesServers reports whether a link between two servers is broken.
@@ -104,7 +104,7 @@ func (a *arbiter) decide(was []string, running map[string]runningNode, leader st
 		a.absences = map[string]absence{}
 	}
 	maps.DeleteFunc(a.absences, func(_ string, x absence) bool { return now.Sub(x.brokenAt) > forgetAfter*heartbeat })
-	aside, spare := []string{}, len(running)-quorumOf(members)
+	excluded, spare := []string{}, len(running)-quorumOf(members)
 	for _, id := range was {
 		_, runs := running[id]
 		if id == leader || id == a.tiebreaker || (runs && spare <= 0) {
@@ -122,14 +122,14 @@ func (a *arbiter) decide(was []string, running map[string]runningNode, leader st
 		a.absences[id] = x
 		_, causeRuns := running[x.cause]
 		if causeRuns && now.Sub(x.brokenAt) < (returnAfter*heartbeat)<<x.relapses {
-			aside = append(aside, id)
+			excluded = append(excluded, id)
 			if runs {
 				spare--
 			}
 		}
 	}
 	for ; spare > 0; spare-- {
-		id, cause := a.choose(aside, running, leader, now.Add(-brokenAfter*heartbeat))
+		id, cause := a.choose(excluded, running, leader, now.Add(-brokenAfter*heartbeat))
 		if id == "" {
 			break
 		}
@@ -138,22 +138,22 @@ func (a *arbiter) decide(was []string, running map[string]runningNode, leader st
 			x.relapses = min(last.relapses+1, maxRelapses)
 		}
 		a.absences[id] = x
-		aside = append(aside, id)
+		excluded = append(excluded, id)
 	}
-	return aside
+	return excluded
 }
 
 // choose returns the next node to step aside and a node that it cannot reach, or empty strings. It prefers the node with the most broken
 // links, and then the one that has served for the shortest time.
-func (a *arbiter) choose(aside []string, running map[string]runningNode, leader string, before time.Time) (chosen, cause string) {
+func (a *arbiter) choose(excluded []string, running map[string]runningNode, leader string, before time.Time) (chosen, cause string) {
 	most, newest := 0, uint64(0)
 	for _, id := range slices.Sorted(maps.Keys(running)) {
-		ends := a.serversUnreachableFrom(id, aside, before)
-		if ends == nil || id == leader || slices.Contains(aside, id) {
+		ends := a.serversUnreachableFrom(id, excluded, before)
+		if ends == nil || id == leader || slices.Contains(excluded, id) {
 			continue
 		}
 		since := running[id].upSince - 1 // wraps around for a node that is not marked up
-		broken := len(a.unreachableFrom(id, aside, before))
+		broken := len(a.unreachableFrom(id, excluded, before))
 		if cmp.Or(cmp.Compare(broken, most), cmp.Compare(since, newest)) > 0 {
 			chosen, cause, most, newest = id, ends[0], broken, since
 		}
@@ -206,8 +206,8 @@ func (c *Cluster) runningNodes(members []raftstore.Member, v raftstore.View) map
 	return running
 }
 
-// updateAside makes the leader's decision or lets an outdated one expire.
-func (c *Cluster) updateAside(members []raftstore.Member) {
+// updateExclusions makes the leader's decision or lets an outdated one expire.
+func (c *Cluster) updateExclusions(members []raftstore.Member) {
 	s, now := c.store.Load(), time.Now()
 	v, decides := s.View(), s.Leads()
 	c.mu.Lock()
@@ -219,14 +219,14 @@ func (c *Cluster) updateAside(members []raftstore.Member) {
 	case decides && c.isBadlyConnected(running, len(members)):
 		c.yieldLeadership()
 	case decides:
-		was := slices.DeleteFunc(slices.Clone(c.aside.nodes), func(id string) bool { return c.peers[id] == nil })
-		c.aside = verdict{c.arbiter.decide(was, running, c.self, len(members), now, c.o.Heartbeat), now, now}
+		was := slices.DeleteFunc(slices.Clone(c.exclusions.nodes), func(id string) bool { return c.peers[id] == nil })
+		c.exclusions = verdict{c.arbiter.decide(was, running, c.self, len(members), now, c.o.Heartbeat), now, now}
 	case len(running) < quorumOf(len(members)): // nobody could be elected
-		c.aside.heardAt = now
-	case now.Sub(c.aside.heardAt) > silentAfter*c.o.Heartbeat: // the election may need this node as its candidate
-		c.aside.nodes = nil
+		c.exclusions.heardAt = now
+	case now.Sub(c.exclusions.heardAt) > silentAfter*c.o.Heartbeat: // the election may need this node as its candidate
+		c.exclusions.nodes = nil
 	}
-	if r := c.replicator.Load(); r != nil && c.isAside(c.self) {
+	if r := c.replicator.Load(); r != nil && c.isExcluded(c.self) {
 		wake(r.wake)
 	}
 }
@@ -240,7 +240,7 @@ type verdict struct {
 
 // isFirstHand reports whether this node may pass the verdict on. Hearsay is not repeated, so an old verdict cannot circulate. The caller holds c.mu.
 func (c *Cluster) isFirstHand(now time.Time) bool {
-	return now.Sub(c.aside.directAt) < (downAfter-1)*c.o.Heartbeat
+	return now.Sub(c.exclusions.directAt) < (downAfter-1)*c.o.Heartbeat
 }
 
 // noteVerdict takes the verdict from the heartbeat that p has just answered. The caller holds c.mu.
@@ -253,30 +253,30 @@ func (c *Cluster) noteVerdict(p *peer) {
 	if !direct && c.isFirstHand(p.lastSeen) {
 		return
 	}
-	if !slices.Equal(c.aside.nodes, *s.Aside) {
+	if !slices.Equal(c.exclusions.nodes, *s.Aside) {
 		wake(c.hurry)
 	}
-	c.aside.nodes, c.aside.heardAt = *s.Aside, p.lastSeen
+	c.exclusions.nodes, c.exclusions.heardAt = *s.Aside, p.lastSeen
 	if direct {
-		c.aside.directAt = p.lastSeen
+		c.exclusions.directAt = p.lastSeen
 	}
 }
 
-// isAside reports whether a member has been told to step aside. The caller holds c.mu.
-func (c *Cluster) isAside(id string) bool { return slices.Contains(c.aside.nodes, id) }
+// isExcluded reports whether a member has been told to step aside. The caller holds c.mu.
+func (c *Cluster) isExcluded(id string) bool { return slices.Contains(c.exclusions.nodes, id) }
 
-// CheckAside returns an error while this node stands aside.
-func (c *Cluster) CheckAside() error {
-	if c.standsAside() {
-		return errAside
+// CheckExclusion returns an error while this node stands aside.
+func (c *Cluster) CheckExclusion() error {
+	if c.isSelfExcluded() {
+		return errExcluded
 	}
 	return nil
 }
 
-func (c *Cluster) standsAside() bool {
+func (c *Cluster) isSelfExcluded() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.isAside(c.self)
+	return c.isExcluded(c.self)
 }
 
 // delaysRestart reports whether a node that halted its engine at the given time has to wait. With a disk that hangs, it could neither stop nor
@@ -285,13 +285,13 @@ func (r *Replicator) delaysRestart(halted time.Time) bool {
 	if r.c.isDiskHung() {
 		return true
 	}
-	return r.c.standsAside() && (time.Since(halted) < r.c.StallTimeout() || !r.statusOf(r.own.id).Adopted)
+	return r.c.isSelfExcluded() && (time.Since(halted) < r.c.StallTimeout() || !r.statusOf(r.own.id).Adopted)
 }
 
-// setAsideAlarm raises or clears the alarm about a node that has stepped aside.
-func (c *Cluster) setAsideAlarm(node string, aside bool) {
+// setExclusionAlarm raises or clears the alarm about a node that has stepped aside.
+func (c *Cluster) setExclusionAlarm(node string, excluded bool) {
 	summary := ""
-	if aside {
+	if excluded {
 		summary = "Its link to another node is broken, so the other nodes serve its clients. It still counts toward the quorum, so keep it running. " +
 			"It returns by itself when the link has been stable for a while."
 	}

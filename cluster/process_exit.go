@@ -49,15 +49,15 @@ func (c *Cluster) noteFailure(p *peer, asked time.Time, err error) {
 	} else if p.refusedAt.IsZero() {
 		p.refusedAt = asked
 	}
-	p.gone = !p.refusedAt.IsZero() && asked.Sub(p.refusedAt) >= c.o.Heartbeat/refusalShare
+	p.exited = !p.refusedAt.IsZero() && asked.Sub(p.refusedAt) >= c.o.Heartbeat/refusalShare
 }
 
-// isGone reports whether a member refuses the connections of a majority of the members, including this node. One node
+// hasExited reports whether a member refuses the connections of a majority of the members, including this node. One node
 // alone could be misled by a firewall.
-func (c *Cluster) isGone(id string) bool {
+func (c *Cluster) hasExited(id string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p := c.peers[id]; p == nil || !p.gone {
+	if p := c.peers[id]; p == nil || !p.exited {
 		return false
 	}
 	witnesses := 1
@@ -69,21 +69,21 @@ func (c *Cluster) isGone(id string) bool {
 	return witnesses >= quorumOf(len(c.peers)+1)
 }
 
-// actOnGone starts what need not wait for a member that is gone: the election of a leader, and the adoption of its home.
-func (c *Cluster) actOnGone() {
+// actOnExits starts what need not wait for a member that is gone: the election of a leader, and the adoption of its home.
+func (c *Cluster) actOnExits() {
 	s := c.store.Load()
 	members := s.Members()
-	if !slices.ContainsFunc(members, func(m raftstore.Member) bool { return c.isGone(m.ID) }) {
+	if !slices.ContainsFunc(members, func(m raftstore.Member) bool { return c.hasExited(m.ID) }) {
 		return
 	}
 	if r := c.replicator.Load(); r != nil {
 		wake(r.wake)
 	}
 	leader := s.Leader()
-	voters := slices.DeleteFunc(members, func(m raftstore.Member) bool { return !m.Voter || c.isGone(m.ID) || !c.canWrite(m.ID) })
+	voters := slices.DeleteFunc(members, func(m raftstore.Member) bool { return !m.Voter || c.hasExited(m.ID) || !c.canWrite(m.ID) })
 	slices.SortStableFunc(voters, func(a, b raftstore.Member) int { return compareRoles(a.Tiebreaker, b.Tiebreaker) })
 	turn := slices.IndexFunc(voters, func(m raftstore.Member) bool { return m.ID == c.self })
-	if turn < 0 || !c.isGone(leader) || !c.campaigning.CompareAndSwap(false, true) {
+	if turn < 0 || !c.hasExited(leader) || !c.campaigning.CompareAndSwap(false, true) {
 		return
 	}
 	c.background.Go(func() {
@@ -93,17 +93,17 @@ func (c *Cluster) actOnGone() {
 }
 
 // replaceLeader campaigns after a delay, unless the leader that is gone has a successor by then.
-func (c *Cluster) replaceLeader(ctx context.Context, gone string, delay time.Duration) {
+func (c *Cluster) replaceLeader(ctx context.Context, exited string, delay time.Duration) {
 	select {
 	case <-ctx.Done():
 		return
 	case <-time.After(delay):
 	}
 	s := c.store.Load()
-	if leader := s.Leader(); leader != gone && leader != "" {
+	if leader := s.Leader(); leader != exited && leader != "" {
 		return
 	}
-	c.log.Info("leader is gone: starting an election", "peer_node", c.nameOf(gone))
+	c.log.Info("leader is gone: starting an election", "peer_node", c.nameOf(exited))
 	if err := s.Campaign(); err != nil {
 		c.log.Debug("cannot start an election", "err", err)
 	}

@@ -16,8 +16,8 @@ import (
 // This file handles a node that ran alone before it was configured for static or DNS discovery. See "A node that has run
 // alone" in DESIGN.md.
 
-// LoneOptions configure [Cluster.ReviewDiscovery]. All fields are required.
-type LoneOptions struct {
+// DiscoveryOptions configure [Cluster.ReviewDiscovery]. All fields are required.
+type DiscoveryOptions struct {
 	// OwnData names the kinds of data that the node has stored, apart from what its configuration would create again.
 	OwnData func() []string
 	// Isolate is called with the reason when the node must reject clients, and with nil when that ends.
@@ -27,16 +27,16 @@ type LoneOptions struct {
 // ErrReset means that a node has discarded its empty single-node cluster. It must be closed and started again.
 var ErrReset = errors.New("the node has discarded its empty single-node cluster")
 
-// loneState is what discovery has found out about a node that has always been alone.
-type loneState struct {
-	LoneOptions
+// ranAloneState is what discovery has found out about a node that has always been alone.
+type ranAloneState struct {
+	DiscoveryOptions
 	own      string // the result of OwnData
 	isolated error  // why the node rejects clients, or nil
 	watching bool   // the node keeps looking for other nodes
 }
 
-// isLone reports whether this node has discovery, but is a single-node cluster that has never had another member.
-func (c *Cluster) isLone() bool {
+// hasOnlyRunAlone reports whether this node has discovery, but is a single-node cluster that has never had another member.
+func (c *Cluster) hasOnlyRunAlone() bool {
 	s := c.store.Load()
 	hasOtherSeeds := slices.ContainsFunc(c.o.Seeds, func(seed string) bool { return seedName(seed) != c.o.Node })
 	return (c.o.Discovery == DNS || c.o.Discovery == Static && hasOtherSeeds) &&
@@ -49,7 +49,7 @@ func (c *Cluster) expectsOthers() bool { return c.o.Discovery == Static || c.o.E
 // ReviewDiscovery decides what becomes of a node that ran alone before it got its discovery settings. A node without data
 // of its own is reset, and the result is [ErrReset]. A node with data keeps it. Call ReviewDiscovery once the node has loaded
 // its data, and before it accepts clients. Until then, other nodes cannot join such a node.
-func (c *Cluster) ReviewDiscovery(ctx context.Context, o LoneOptions) error {
+func (c *Cluster) ReviewDiscovery(ctx context.Context, o DiscoveryOptions) error {
 	if !c.unreviewed.Load() {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (c *Cluster) ReviewDiscovery(ctx context.Context, o LoneOptions) error {
 	if err := pollWhile(ctx, func() bool { synced = s.Sync(ctx); return !synced && s.WriteErr() == nil }); !synced {
 		return cmp.Or(err, s.WriteErr(), raftstore.ErrNoLeader)
 	}
-	if c.isLone() {
+	if c.hasOnlyRunAlone() {
 		own := strings.Join(o.OwnData(), ", ")
 		var rival *api.PeerState
 		if own != "" || !c.expectsOthers() {
@@ -73,8 +73,8 @@ func (c *Cluster) ReviewDiscovery(ctx context.Context, o LoneOptions) error {
 			}
 			return ErrReset
 		}
-		c.lone.Store(&loneState{LoneOptions: o, own: own})
-		c.setLone(rival, nil)
+		c.ranAlone.Store(&ranAloneState{DiscoveryOptions: o, own: own})
+		c.applyRival(rival, nil)
 	}
 	c.unreviewed.Store(false)
 	wake(c.reviewed)
@@ -123,27 +123,27 @@ func (c *Cluster) findRival(ctx context.Context) (rival *api.PeerState, failed [
 	return rival, failed
 }
 
-// watchLone repeats the search of a node that is alone, and ends it when the node is in a cluster with others. It reports whether
+// watchForRival repeats the search of a node that is alone, and ends it when the node is in a cluster with others. It reports whether
 // it has to be called again. The caller holds membershipMu.
-func (c *Cluster) watchLone(ctx context.Context) bool {
-	l := c.lone.Load()
+func (c *Cluster) watchForRival(ctx context.Context) bool {
+	l := c.ranAlone.Load()
 	switch {
 	case l == nil:
 		return false
-	case !c.isLone():
-		c.endLone()
+	case !c.hasOnlyRunAlone():
+		c.endIsolation()
 		return false
 	case !l.watching:
 		return false
 	}
-	c.setLone(c.findRival(ctx))
+	c.applyRival(c.findRival(ctx))
 	return true
 }
 
-// setLone applies the result of findRival. A node that has seen a rival stays isolated while that rival is unreachable. The
+// applyRival applies the result of findRival. A node that has seen a rival stays isolated while that rival is unreachable. The
 // caller holds membershipMu.
-func (c *Cluster) setLone(rival *api.PeerState, failed []unreachable) {
-	l := *c.lone.Load()
+func (c *Cluster) applyRival(rival *api.PeerState, failed []unreachable) {
+	l := *c.ranAlone.Load()
 	was := l.isolated
 	const remedy = "To join, run: lacewing ctl cluster join --force %s (this keeps the node's sessions and retained messages, " +
 		"and replaces its users, API keys, bans, rules and runtime configuration). To keep running alone, set cluster.discovery = manual"
@@ -155,7 +155,7 @@ func (c *Cluster) setLone(rival *api.PeerState, failed []unreachable) {
 			"To build the cluster on that data, list this node first in cluster.static.seeds. "+remedy, l.own, c.o.Seeds[0])
 	}
 	l.watching = l.isolated != nil || c.expectsOthers()
-	c.lone.Store(&l)
+	c.ranAlone.Store(&l)
 	switch {
 	case l.isolated != nil:
 		l.Isolate(l.isolated)
@@ -173,9 +173,9 @@ func (c *Cluster) setLone(rival *api.PeerState, failed []unreachable) {
 	}
 }
 
-// endLone ends the isolation and the alarms of a node that is no longer alone. The caller holds membershipMu.
-func (c *Cluster) endLone() {
-	if l := c.lone.Swap(nil); l != nil {
+// endIsolation ends the isolation and the alarms of a node that is no longer alone. The caller holds membershipMu.
+func (c *Cluster) endIsolation() {
+	if l := c.ranAlone.Swap(nil); l != nil {
 		c.clearAlarm(alarm.ClusterIncomplete.ID())
 		c.clearAlarm(alarm.ClusterNotJoined.ID())
 		l.Isolate(nil)
@@ -185,7 +185,7 @@ func (c *Cluster) endLone() {
 // CheckIsolation returns an error if the node rejects clients because it has data of its own and is not in the cluster that its
 // discovery settings name.
 func (c *Cluster) CheckIsolation() error {
-	if l := c.lone.Load(); l != nil {
+	if l := c.ranAlone.Load(); l != nil {
 		return l.isolated
 	}
 	return nil

@@ -48,8 +48,8 @@ func (h Home) Replicated() bool {
 	return !h.Retired && slices.ContainsFunc(h.Copies, func(c Copy) bool { return c.Voter && c.Node != h.Owner })
 }
 
-// IsPending reports whether the home is new, and stays closed until it has copies. No other home waits for it. The mark is that the
-// owner's copy is behind, which every release stores.
+// IsPending reports whether the home is new, and stays closed until it has copies. No other home waits for it. Behind on the owner's copy
+// encodes that state, because every release stores that field.
 func (h Home) IsPending() bool {
 	return !h.Adopted && !h.Replicated() && slices.Contains(h.Copies, Copy{Node: h.Owner, Voter: true, Behind: true})
 }

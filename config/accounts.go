@@ -19,7 +19,7 @@ func auditKeys() []Key {
 func oidcKeys() []Key {
 	keys := []Key{
 		{Name: "issuer", Type: String, Check: checkIssuer,
-			Doc: "Issuer URL of the OpenID Connect provider for console logins, exactly as the provider states it. It must use https, unless its host is a loopback address. If it is not set, single sign-on is off."},
+			Doc: "Issuer URL of the OpenID Connect provider for console logins, exactly as the provider gives it. It must use https, unless its host is a loopback address. If it is not set, single sign-on is off."},
 		{Name: "client_id", Type: String, Doc: "Client ID under which the console is registered at the provider."},
 		{Name: "client_secret", Type: SecretT, Doc: "Client secret. Leave it unset for a public client. Changing it ends all single sign-on logins."},
 		{Name: "redirect_url", Type: String, Check: checkRedirect,

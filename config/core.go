@@ -311,7 +311,7 @@ func httpKeys() []Key {
 		Key{Name: "dashboard.default_user.login", Type: String, AtStart: true, Default: "admin",
 			Doc: "Name of the admin user that the node creates."},
 		Key{Name: "dashboard.default_user.password", Type: SecretT, AtStart: true, Default: "public",
-			Doc: "Password of the default admin user. A change applies until a command has changed the password. The password public replaces no other, and is accepted only from the node's own machine. Unless this key states it, it stops working when lacewing ctl or the configuration adds the first login for MQTT clients."},
+			Doc: "Password of the default admin user. A change applies until a command has changed the password. The password public replaces no other, and is accepted only from the node's own machine. Unless this key is set to it, it stops working when lacewing ctl or the configuration adds the first login for MQTT clients."},
 		Key{Name: "dashboard.login_timeout", Type: Duration, Default: "12h", Min: 60_000, Max: 30 * 86_400_000, Hot: true,
 			Doc: "Period of inactivity after which a console login expires."},
 	)
@@ -343,7 +343,7 @@ func mqttKeys() []Key {
 		{Name: MatchDollarKey, Type: Flag, Default: "on", Hot: true, Guards: Topics, Permissive: "true",
 			Doc: "Whether an allow rule that begins with a wildcard or a placeholder matches topics that begin with $, other than $SYS. With off, it matches only $delayed, as in mosquitto. The key has no effect with the files of EMQX 5, where it is always off."},
 		{Name: UserImportKey, Type: String, Guards: Nothing,
-			Doc: "File with usernames and password hashes, in the format of lacewing ctl users export. Stating it loads auth_username. A starting node imports each line that its cluster has not seen, and rejects clients until then. The first import of a name replaces a stored user. A user that was changed or deleted since stays as it is. The file may be deleted after its import."},
+			Doc: "File with usernames and password hashes, in the format of lacewing ctl users export. Setting it loads auth_username. A starting node imports each line that its cluster has not seen, and rejects clients until then. The first import of a name replaces a stored user. A user that was changed or deleted since stays as it is. The file may be deleted after its import."},
 		{Name: "mqtt.user_acl", Type: Flag, Default: "on", Hot: true, App: "emqx", Unlisted: true, Guards: Topics, Permissive: "false",
 			Doc: "Whether the access rules of users (lacewing ctl acl user) apply. They can be edited while this key is off."},
 		{Name: "mqtt.cache_acl", Aliases: []string{"enable_acl_cache"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord, Guards: Nothing,

@@ -27,7 +27,7 @@ const DefaultOfEMQX5 = "default of EMQX 5"
 // EMQX5Keys are the definitions of those keys.
 var EMQX5Keys = []Key{
 	{Name: EMQX5Key, Type: Enum, Enum: []string{"auto", "on", "off", "5", "6"}, Default: "auto",
-		Doc: "Whether the node applies the HOCON files, the variables and the defaults of EMQX 5. With auto, the data directory and the node's other settings decide. 5 and 6 are like on, and also state the release of EMQX, whose defaults then always apply."},
+		Doc: "Whether the node applies the HOCON files, the variables and the defaults of EMQX 5. With auto, the data directory and the node's other settings decide. 5 and 6 are like on, and also select the release of EMQX, whose defaults then always apply."},
 	{Name: AcceptLossesKey, Type: List,
 		Doc: "Settings of EMQX 5 or mosquitto without which the node may start, although it cannot apply them. The error of the start gives their names."},
 }

@@ -221,7 +221,7 @@ func DescribeLosses(losses []Loss, was Restrictions, code string) string {
 		text.WriteString("\nTo leave mosquitto's files with their users and restrictions, start from all files that this command writes:")
 		text.WriteString("\n  lacewing config translate " + shell.Quote(was.File))
 	}
-	text.WriteString("\nIf that is a mistake, restore them. Otherwise state their end in one of these ways.")
+	text.WriteString("\nIf that is a mistake, restore them. Otherwise end them explicitly, in one of these ways.")
 	form := func(heading string, line func(key, value string) string) {
 		text.WriteString("\n  " + heading)
 		for _, key := range sortedKeys(values) {

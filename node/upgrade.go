@@ -80,7 +80,7 @@ func (c *configLayers) keepEarlierResults() (persist func() error) {
 	return func() error {
 		for _, key := range sortedKeys(kept) {
 			c.always.Warn("the upgrade has stored a setting that keeps the earlier behavior", "node", c.node, "key", key, "value", kept[key],
-				"advice", "state the value that you want in the configuration")
+				"advice", "set the value that you want in the configuration")
 		}
 		maps.Copy(kept, directoryOf(base).Settings())
 		return upgrade.StoreSettings(c.data.Path, kept)

@@ -1786,7 +1786,7 @@ paths:
       x-required-role: viewer
       tags: [Cluster]
       summary: List the settings of a node
-      description: Returns every setting with its type, default and origin, with what is stated and what results. Secrets are masked.
+      description: Returns every setting with its type, default and origin, and with its configured and effective values. Secrets are masked.
       parameters:
         - {$ref: '#/components/parameters/of_node'}
       responses:
@@ -4985,7 +4985,7 @@ components:
         value: {type: string, description: 'The value in effect, unless there is a `result`. Durations are in milliseconds, and sizes in bytes.'}
         stated: {type: string, description: 'The value as it was written. Absent if the key is not set.', example: 1MB}
         follows: {type: string, description: 'The key whose value applies because this key is not set.', x-go-type-skip-optional-pointer: true}
-        auto: {type: boolean, description: 'True if the value is `auto`, whether that is stated, followed or the default.', x-go-type-skip-optional-pointer: true}
+        auto: {type: boolean, description: 'True if the value is `auto`, whether that is set, inherited from another key, or the default.', x-go-type-skip-optional-pointer: true}
         result:
           type: string
           description: >-

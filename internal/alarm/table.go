@@ -376,7 +376,7 @@ var (
 		Severity: Warning, Title: "Messages are dropped because no access rule allows them",
 		Logged: true, Lifetime: time.Hour, Page: "acl",
 		Cause:  "Within the last hour, a message matched no rule, and `mqtt.acl_nomatch = auto` denied it. An MQTT 3 client is not told.",
-		Advice: "Allow the topic, or state `mqtt.acl_nomatch`; see [Access rules](../guides/access.md)",
+		Advice: "Allow the topic, or set `mqtt.acl_nomatch`; see [Access rules](../guides/access.md)",
 	})
 	UsersUnconfined = declare("users_unconfined", Definition{
 		Severity: Warning, Title: "Some users may use every topic, although lists confine others",

@@ -120,7 +120,7 @@ func (c *conf) add(at *position, o *option) {
 	case o.name == "per_listener_settings":
 		isOn := section{o}.flag(o.name, false)
 		if c.perListener && !isOn {
-			c.doubt(o, "mosquitto 2.0 turns the option off again here, and 2.1 does not; state it only once")
+			c.doubt(o, "mosquitto 2.0 turns the option off again here, and 2.1 does not; set it only once")
 		}
 		c.perListener = c.perListener || isOn
 	case o.name == "plugin" || o.name == "global_plugin" || o.name == "plugin_load":

@@ -71,7 +71,7 @@ func (s *Service) giveUpgradeSettings(ctx context.Context, heirs []raftstore.Hei
 	for _, n := range nodes {
 		if byID[n.ID()].IsGuessed {
 			s.reportNote(ctx, "the backup does not say which settings an upgrade had stored on the original of node "+n.Name()+
-				"; if there were any, state them in the configuration, or the node may admit other clients")
+				"; if there were any, set them in the configuration, or the node may admit other clients")
 		}
 	}
 	return len(added) > 0, nil

@@ -137,7 +137,7 @@ func defaultUntil(r rules.Rule, since time.Time) (time.Time, error) {
 	case r.Created.IsZero():
 		return time.Time{}, invalid(fmt.Errorf("the creation of rule %s is not recorded, so the backfill needs until: end it where the rule's live rows begin, or those are written twice", r.Name))
 	case !since.Before(r.Created):
-		return time.Time{}, invalid(fmt.Errorf("rule %s was created at %s, so it has already run on this period: to write those rows again, state until", r.Name, r.Created.Format(time.RFC3339)))
+		return time.Time{}, invalid(fmt.Errorf("rule %s was created at %s, so it has already run on this period: to write those rows again, set until", r.Name, r.Created.Format(time.RFC3339)))
 	}
 	return r.Created, nil
 }

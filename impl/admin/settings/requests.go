@@ -61,7 +61,7 @@ func (s *Service) SetConfig(ctx context.Context, v admin.Version, node, app, key
 	}
 	// These APIs show auto as a value of EMQ. A program that sends that row back must not open the node.
 	if k, _, _ := s.cluster.Config().Table().Lookup(name); k.Order != nil && stored == k.Auto && k.IsPermissive(stored) && s.cluster.Config().IsAuto(name) {
-		admin.Warn(ctx, "%s stays auto, which this API shows as %s; to state that value, run: lacewing ctl config set %[1]s %[2]s", name, stored)
+		admin.Warn(ctx, "%s stays auto, which this API shows as %s; to set that value, run: lacewing ctl config set %[1]s %[2]s", name, stored)
 		return nil
 	}
 	if strings.Contains(value, config.Stars) { // Update has put in the secret of this node

@@ -224,7 +224,7 @@ func (k *Checker) checkKeptSettings() (found []finding) {
 	cfg := k.o.Config()
 	for _, v := range cfg.KeptValues() {
 		_, runs := k.cluster.Plugins.Running(v.Row.Plugin)
-		hasEffect, fix := runs, "State the value that you want, for example with: lacewing ctl config set "+v.Key+" VALUE"
+		hasEffect, fix := runs, "Set the value that you want, for example with: lacewing ctl config set "+v.Key+" VALUE"
 		if v.Key == config.DormantUsersKey(v.Row.Plugin) {
 			hasEffect = !runs && len(cfg.StatedUsers(v.Row.Plugin)) > 0
 			fix = "Remove those users from the configuration, or run: lacewing ctl plugins load " + v.Row.Plugin

@@ -179,7 +179,7 @@ func checkHTTPAnswers(a Access) error {
 		`or with only the documented fields of a login. A body such as {"code":0} is now a failure. `+
 		"If the superuser request also allows a made-up client, no client is a superuser. "+
 		"If your service answers with a clear yes, start the node once with --set %[1]s=auto; "+
-		"to take every other 200 for a yes as before, add %[1]s = status to the configuration", key)
+		"to keep accepting any response with status 200, add %[1]s = status to the configuration", key)
 }
 
 // checkClientCerts repeats an error of the listeners at a time when the earlier release can still run.
@@ -389,7 +389,7 @@ func adviseOnBridgeQueues(a Access) (all []string) {
 		}
 		if origin, _ := a.Config.Origin("bridge." + name + ".forward_qos.1"); origin == config.OriginFile { // its topic lines differ in their QoS
 			all = append(all, fmt.Sprintf("bridge %s now forwards each message, also from its present queue, with at most the QoS of its topic line. "+
-				"A line without a QoS has QoS 0. To keep a higher one, state it in the line", name))
+				"A line without a QoS has QoS 0. To keep a higher one, add it to the line", name))
 		}
 	}
 	return all

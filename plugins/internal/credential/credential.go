@@ -33,7 +33,7 @@ func (t Table) Keys() []config.Key {
 	return append([]config.Key{
 		{
 			Name: t.Prefix + ".$N." + t.Field, Type: config.String, Plugin: t.Kind, Guards: config.Nothing, // the cluster stores the credential
-			Doc: "The " + t.Field + " of a credential. Stating it loads the plugin. The credential follows the configuration until a command changes or deletes it, so removing it here ends its login.",
+			Doc: "The " + t.Field + " of a credential. Setting it loads the plugin. The credential follows the configuration until a command changes or deletes it, so removing it here ends its login.",
 		},
 		{
 			Name: t.Prefix + ".$N.password", Type: config.SecretT, Public: []string{"public"}, Plugin: t.Kind, Guards: config.Nothing,

@@ -229,3 +229,18 @@ func (n *Node) networkMetrics() (all []impl.Metric) {
 	}
 	return all
 }
+
+// siteMetrics returns the totals of the sites, if the node is a hub.
+func (n *Node) siteMetrics() (all []impl.Metric) {
+	t, isHub := n.mgmt.services.Sites.Totals()
+	if !isHub {
+		return nil
+	}
+	const scope = " Each node has the value of the whole cluster."
+	for state, count := range map[string]int{"ok": t.Ok, "behind": t.Behind, "silent": t.Silent, "broken": t.Broken, "ignored": t.Ignored} {
+		all = append(all, impl.Metric{Name: "lacewing_sites", Help: "Sites that have a report, by state." + scope, Labels: map[string]string{"state": state}, Value: float64(count)})
+	}
+	return append(all,
+		impl.Metric{Name: "lacewing_sites_queued_messages", Help: "Messages that are queued at the sites, by their current reports." + scope, Value: float64(t.Queue)},
+		impl.Metric{Name: "lacewing_sites_queue_age_seconds", Help: "Age of the oldest queued message in a current report of a site." + scope, Value: float64(t.QueueAge)})
+}

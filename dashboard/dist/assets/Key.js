@@ -1,0 +1,1 @@
+import{C as e,L as o,i,p as r,rt as n,s,t,u,x as c}from"./runtime-core.esm-bundler.js";import{it as l}from"./Name.js";var a={class:`setting-key`},d=r({__name:`Key`,props:{text:{}},setup(r){return(d,f)=>(c(),s(`span`,a,[(c(!0),s(t,null,e(o(l)(r.text).split(/(?<=[._])/),(e,o)=>(c(),s(t,{key:o},[u(n(e),1),f[0]||=i(`wbr`,null,null,-1)],64))),128))]))}});export{d as t};

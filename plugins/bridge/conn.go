@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"crypto/tls"
 	"errors"
 	"net"
 	"sync/atomic"
@@ -27,12 +28,29 @@ func newRemoteConn(conn net.Conn, e *engine.Engine, s attempt) *remoteConn {
 		return min(max(configured, z.MaxPacketSize), packet.MaxRemaining-packet.MaxString) // leaves room for receive_mountpoint
 	}
 	limitUnsent(conn)
+	if socket := socketOf(conn); socket != nil && s.keepAlive > 0 {
+		// Go's TCP keepalive probes an idle link every 15 seconds, whatever the MQTT keep-alive is. A failure only costs that traffic.
+		_ = socket.SetKeepAlive(false)
+	}
 	monitored := &monitoredConn{Conn: conn}
 	c := mqttclient.New(monitored, mqttclient.Options{
 		Version: s.version, Timeout: responseTimeout, MaxSize: maxSize(), BufferSize: chunkSize, BridgeMode: s.flagged,
 	})
 	c.CurrentMaxSize = maxSize
 	return &remoteConn{c, monitored}
+}
+
+// socketOf returns the TCP connection under conn, or nil if it has none.
+func socketOf(conn net.Conn) *net.TCPConn {
+	switch c := conn.(type) {
+	case *webSocket:
+		return socketOf(c.Conn)
+	case *tls.Conn:
+		return socketOf(c.NetConn())
+	case *net.TCPConn:
+		return c
+	}
+	return nil
 }
 
 // monitoredConn counts the activity on a connection for the keep-alive check.

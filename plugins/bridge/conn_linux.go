@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"crypto/tls"
 	"net"
 
 	"golang.org/x/sys/unix"
@@ -20,12 +19,7 @@ func limitUnsent(conn net.Conn) {
 
 // control calls f with the socket under conn, if it is open.
 func control(conn net.Conn, f func(fd int)) {
-	switch c := conn.(type) {
-	case *webSocket:
-		control(c.Conn, f)
-	case *tls.Conn:
-		control(c.NetConn(), f)
-	case *net.TCPConn:
+	if c := socketOf(conn); c != nil {
 		if raw, err := c.SyscallConn(); err == nil {
 			_ = raw.Control(func(fd uintptr) { f(int(fd)) }) // the reader reports a closed connection
 		}

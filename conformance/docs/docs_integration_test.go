@@ -4,6 +4,7 @@ package docs
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/servertest"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -36,6 +38,57 @@ func TestSecurityGuide(t *testing.T) {
 
 func TestGroupsGuide(t *testing.T) {
 	followPage(t, "docs/guides/groups.md", "curl", "jq", "mosquitto_pub", "mosquitto_sub")
+}
+
+// sitesChecks has the steps for what the guide "Many sites" states without showing it. A client plays the site plant-3.
+const sitesChecks = "```console\n" + `$ psql $DATABASE_URL -Atc "SELECT at < '$outage', received > '$outage' FROM readings WHERE temp = 22.5"
+t|t
+$ certify plant-3 2>/dev/null; $new -subj /CN=plant-3 -keyout other.key -out other.pem 2>/dev/null
+$ hub="mosquitto_pub -p 8884 --cafile ca.pem -V 5 -q 1"; site="$hub --cert plant-3/site.pem --key plant-3/site.key"
+$ $hub -u plant-3 -t up/a -n 2>/dev/null || echo refused
+refused
+$ $hub --cert other.pem --key other.key -t up/a -n 2>/dev/null || echo refused
+refused
+$ $site -t down/pump1 -n
+Warning: Publish 1 failed: Not authorized.
+$ taken=$(psql $DATABASE_URL -Atc 'SELECT id FROM readings WHERE temp = 21.5')
+$ $site -u plant-1 -t up/a/temp -m '{"temp": 1}' -D publish user-property lw-from 1000,$taken,a,claimed --repeat 2
+$ mosquitto_pub -p 1901 $pump1 -q 1 -t up/a/temp -m '{"temp": 2}' -D publish user-property lw-from 1000,$taken,a,forged
+$ psql $DATABASE_URL -Atc "SELECT site, device, temp, at < '2000-01-01' FROM readings ORDER BY temp"
+plant-3|claimed|1|t
+plant-1|pump1|2|f
+plant-2|pump1|18.5|f
+plant-1|pump1|21.5|f
+plant-1|pump1|22.5|f
+$ ss -Htno state established dport = :8884 | grep -vc keepalive    # TCP's probes would add to the bytes of an idle site
+1
+$ lacewing ctl sinks dead-letters list db
+no dead letters
+$ lacewing ctl sites list
+NAME ...
+plant-1 ... online ...
+` + "```"
+
+func TestSitesGuide(t *testing.T) {
+	// The steps have their own network, so they reach the database through its socket file.
+	db, sockets := servertest.PostgreSQL(t), ""
+	testkit.Must(t, db.DB.QueryRow("SHOW unix_socket_directories").Scan(&sockets))
+	_, port, err := net.SplitHostPort(db.Addr)
+	testkit.Must(t, err)
+
+	var steps []step
+	for _, s := range parseSteps(t, readText(t, "docs/guides/sites.md")+sitesChecks) {
+		switch {
+		case strings.HasPrefix(s.command, "lacewing ctl config set listener.ssl.sites off"): // the first command's handshake must have ended
+			steps = append(steps, step{command: "lacewing ctl sites list --json | jq '.. | .commands? // empty'\n", shown: true, output: "0\n", polled: true})
+		case strings.HasPrefix(s.command, "lacewing ctl config set listener.ssl.sites 8884"):
+			steps = append(steps, step{command: "outage=$(psql $DATABASE_URL -Atc 'SELECT now()')\n"})
+		}
+		s.polled = strings.HasPrefix(s.command, "psql $DATABASE_URL -Atc") || strings.HasPrefix(s.command, "lacewing ctl sites list")
+		steps = append(steps, s)
+	}
+	dir, bin := t.TempDir(), linkPrograms(t, "openssl", "curl", "jq", "psql", "ss", "mosquitto_pub", "mosquitto_sub")
+	runSteps(t, steps, dir, []string{"PATH=" + bin + ":/usr/bin:/bin", "HOME=" + dir, "DATABASE_URL=postgres://root@/mqtt?host=" + sockets + "&port=" + port})
 }
 
 // TestSampleAuthService runs the manual's authentication service beside a node with the default listeners.
@@ -93,6 +146,18 @@ type step struct {
 	command string
 	shown   bool   // the page shows the output; otherwise the command only has to succeed
 	output  string // "..." matches any text within a line
+	polled  bool   // the command reads what an earlier step causes in the background, so it is repeated until it has that output
+}
+
+// pattern returns a regular expression for the step's output, which Go and bash both understand.
+func (s step) pattern() string {
+	return "^" + strings.ReplaceAll(regexp.QuoteMeta(s.output), `\.\.\.`, "[^\n]*") + "$"
+}
+
+// awaitOutput returns a command that waits until the step has its output.
+func (s step) awaitOutput() string {
+	return fmt.Sprintf("want='%s'; SECONDS=0\nuntil got=$(exec 2>&1; %secho .); [[ ${got%%.} =~ $want ]] || ((SECONDS > %.0f)); do sleep 0.05; done\n",
+		strings.ReplaceAll(s.pattern(), "'", `'\''`), s.command, testkit.Timeout.Seconds())
 }
 
 // blockFiles names the file to which the reader adds a code block of each language.
@@ -165,6 +230,9 @@ func linkPrograms(t *testing.T, programs ...string) string {
 func runSteps(t *testing.T, steps []step, dir string, env []string) {
 	script := "exec 2>&1; ip link set lo up || exit\n"
 	for _, s := range steps {
+		if s.polled {
+			script += s.awaitOutput()
+		}
 		script += s.command
 		if strings.HasSuffix(s.command, "&\n") {
 			script += awaitServer(s.command)
@@ -182,7 +250,7 @@ func runSteps(t *testing.T, steps []step, dir string, env []string) {
 		}
 		output, status := results[0], results[1]
 		results = results[2:]
-		want := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(s.output), `\.\.\.`, ".*") + "$")
+		want := regexp.MustCompile(s.pattern())
 		if s.shown && !want.MatchString(output) || s.output == "" && status != "0" {
 			t.Errorf("$ %sgot exit code %s and:\n%swant:\n%s", s.command, status, output, s.output)
 		}

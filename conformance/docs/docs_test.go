@@ -428,7 +428,7 @@ func TestManualNames(t *testing.T) {
 		}
 		for _, text := range p.spans {
 			for _, name := range metric.FindAllString(text, -1) {
-				if suffix, ofPeer := strings.CutPrefix(name, "lacewing_peer_"); ofPeer && strings.Contains(readText(t, "node/metrics_network.go"), `add("`+suffix) {
+				if suffix, ofPeer := strings.CutPrefix(name, "lacewing_peer_"); ofPeer && strings.Contains(readText(t, "node/metrics_subjects.go"), `add("`+suffix) {
 					continue // a single node has no peers
 				}
 				// These are a command, a plugin and a path of EMQX, a placeholder and a table of sinks, and the Python SDK.

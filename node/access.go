@@ -7,7 +7,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/access"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
-	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/gate"
 	"github.com/lacewing-mqtt/lacewing/internal/steady"
 	"github.com/lacewing-mqtt/lacewing/node/internal/enforce"
@@ -78,12 +77,6 @@ func (e enforcer) ClientCAs() map[string]string {
 
 // IsInheriting implements access.Enforcer.
 func (e enforcer) IsInheriting() bool { return e.n.gate.Has(gate.Inheriting) }
-
-// applyLevel keeps the engine from storing what an older member could not read.
-func (n *Node) applyLevel() {
-	n.engine.StoreGroupGrants(n.meta.HasLevel(featurelevel.GroupGrants))
-	n.engine.StoreOrigins(n.meta.HasLevel(featurelevel.Origins))
-}
 
 // membershipTime returns the time by which memberships expire: the node's own time, or the cluster's if that is later. It needs no other node.
 func (n *Node) membershipTime() time.Time {

@@ -233,6 +233,3 @@ func warnPlatform(log *slog.Logger, goos string, cfg *config.Config) {
 		_ = probe.Close() // it has no connections
 	}
 }
-
-// IsInImage reports whether the process runs in Lacewing's container image.
-func IsInImage() bool { return host.IsInImage() }

@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/admin/settings"
 	"github.com/lacewing-mqtt/lacewing/impl/peer"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/internal/risk"
 	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
 	"github.com/lacewing-mqtt/lacewing/node/internal/host"
@@ -217,4 +218,10 @@ func (n *Node) warnOfUnformedCluster() {
 		n.logging.Always.Warn("rejecting all clients until the node has formed or joined a cluster", "node", n.name, "needed_nodes", founders,
 			"fix", "start that many nodes with the same cookie, or correct "+key)
 	}
+}
+
+// applyLevel keeps the engine from storing what an older member could not read.
+func (n *Node) applyLevel() {
+	n.engine.StoreGroupGrants(n.meta.HasLevel(featurelevel.GroupGrants))
+	n.engine.StoreOrigins(n.meta.HasLevel(featurelevel.Origins))
 }

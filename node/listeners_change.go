@@ -87,3 +87,11 @@ func (n *Node) retryListeners() error {
 	defer n.reportClosedListeners()
 	return n.listeners.RetryFiles()
 }
+
+// reviewListeners opens the listeners that an abandoned import has left closed. That would be a third of a resting node's work, and only a
+// request can have begun an import there.
+func (n *Node) reviewListeners() {
+	if wasReviewed := n.areListenersReviewed.Swap(true); !wasReviewed || !n.engine.Scheduler().IsResting() {
+		n.openListeners(false)
+	}
+}

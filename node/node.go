@@ -251,3 +251,6 @@ func asStartError(err error) error {
 	}
 	return &StartError{What: "the node cannot start", Err: err, Code: ExitConfig}
 }
+
+// IsInImage reports whether the process runs in Lacewing's container image.
+func IsInImage() bool { return host.IsInImage() }

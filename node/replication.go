@@ -94,3 +94,12 @@ func (n *Node) homeID() string {
 	}
 	return n.replicator.HomeID()
 }
+
+// maxUnwritten returns how much a tiebreaker buffers for each copy whose disk is slow. It is 0, for the default, on a server.
+func (n *Node) maxUnwritten() int64 {
+	const share = 32 // of the memory limit; a failover can leave five copies on the node
+	if !n.IsTiebreaker() {
+		return 0
+	}
+	return int64(n.startMemory / share)
+}

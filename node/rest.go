@@ -35,11 +35,3 @@ func (n *Node) wakeForRequests(next http.Handler) http.Handler {
 func isProbe(r *http.Request) bool {
 	return r.URL.Path == "/livez" || strings.HasPrefix(r.URL.Path, "/readyz")
 }
-
-// reviewListeners opens the listeners that an abandoned import has left closed. That would be a third of a resting node's work, and only a
-// request can have begun an import there.
-func (n *Node) reviewListeners() {
-	if wasReviewed := n.areListenersReviewed.Swap(true); !wasReviewed || !n.engine.Scheduler().IsResting() {
-		n.openListeners(false)
-	}
-}

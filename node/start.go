@@ -53,8 +53,8 @@ func (n *Node) start(ctx context.Context, directorySettings map[string]string, s
 	return nil
 }
 
-// loops returns the work that runs from the end of the start until the shutdown. A phase starts a loop itself only if a later phase
-// depends on it.
+// loops returns the work that runs from the end of the start until the shutdown. The loops of the store, the memory and the cluster
+// begin in their phases instead, because the start can take minutes.
 func (n *Node) loops() []func(context.Context) {
 	s := n.mgmt.services
 	all := []func(context.Context){

@@ -308,6 +308,7 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 			errs = append(errs, err)
 			continue
 		}
+		reloaded = append(reloaded, w)
 	}
 	if n.gate.Has(gate.PluginFailed) || n.gate.Has(gate.Applying) { // a file that was missing may exist now
 		errs = append(errs, errors.Join(n.applyMetadata(ctx, false)))

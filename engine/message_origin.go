@@ -66,6 +66,15 @@ func (o *Outbox) SetOrigins(send, trust bool) {
 	o.s.e.refreshOrigins()
 }
 
+// RestoreOrigin returns the properties of a message that the consumer has received, in the form in which they were queued. The consumer must
+// have had a setting for origins since it connected, because the origin could otherwise be a publisher's claim.
+func (o *Outbox) RestoreOrigin(received packet.Properties) packet.Properties {
+	if z := o.s.policy(); !z.Origin && !z.TrustOrigin {
+		return received
+	}
+	return origin.AppendMarked(nil, received)
+}
+
 // refreshOrigins follows each change of the settings for origins. No lock is held.
 func (e *Engine) refreshOrigins() {
 	if e.guest == nil {

@@ -2,6 +2,7 @@ package operations
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,6 +32,26 @@ func TestOriginReachesTheRuleOfAHub(t *testing.T) {
 			if m, err := recorder.Message(); err != nil || !regexp.MustCompile(`^client/plant sensor \d{5}$`).MatchString(m.Payload) {
 				t.Errorf("got %q, %v", m.Payload, err)
 			}
+		}
+	})
+}
+
+func TestDeadLetterTakesItsOriginToAnotherNode(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.StartUnreplicated(t, 3, "zone.external.origin=on")
+		leader := cl.Nodes[0].AwaitLeader()
+		drained := cl.Others(leader)[0]
+		leader.MustCtl("rules", "add", "r", `SELECT payload.t AS t FROM "in"`, "--republish", "out", "--dead-letters")
+		testkit.Must(t, drained.Connect("sensor").Publish("in", 1, false, "text"))
+		drained.MustCall("POST", "/api/node/cluster/drain", nil)
+		time.Sleep(10 * time.Second) // simulated
+		testkit.Must(t, cl.Stop(drained))
+		leader.MustCtl("rules", "update", "r", `SELECT origin.clientid AS c, strlen(origin.id) AS n FROM "in"`)
+		reader := leader.Connect("reader")
+		testkit.Must(t, reader.Subscribe("out", 1))
+		out, _ := leader.Ctl("rules", "dead-letters", "retry", "r", "--all") // it names the node that is down
+		if m, err := reader.Message(); err != nil || !strings.Contains(m.Payload, `{"c":"sensor","n":16}`) {
+			t.Errorf("got %q, %v after %q", m.Payload, err, out)
 		}
 	})
 }

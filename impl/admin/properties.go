@@ -2,16 +2,16 @@ package admin
 
 import (
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
-// PropertiesOf returns the MQTT 5 properties of a message, or nil if it has none.
+// PropertiesOf returns the MQTT 5 properties of a message, or nil if it has none. It omits the stored origin, whose username is not
+// for everyone who may read the topic.
 func PropertiesOf(m *engine.Message) *api.StreamMessageProperties {
-	if len(m.Properties) == 0 && !m.HasExpiry {
+	p := engine.PublisherProperties(m)
+	if len(p) == 0 && !m.HasExpiry {
 		return nil
 	}
-	p := packet.Properties(m.Properties)
 	out := &api.StreamMessageProperties{ContentType: string(p.ContentType()), CorrelationData: p.CorrelationData(), ResponseTopic: string(p.ResponseTopic())}
 	if p.UTF8Payload() {
 		out.PayloadFormatIndicator = 1

@@ -181,8 +181,15 @@ func (e *Evaluator) mayBeSlow() {
 	}
 }
 
+// OriginField is a field of messages that a column of the same name hides even if the column has no value. Statements that are older than
+// the field rely on that.
+const OriginField = "origin"
+
 // field returns a field of the input.
 func (e *Evaluator) field(name string) Value {
+	if name == OriginField && e.s.IsOwnName(name) {
+		return Value{}
+	}
 	if name != payloadField {
 		return e.in.Field(name, e.s.Dialect)
 	}

@@ -27,6 +27,14 @@ func (r *relay) prepareOrigins() {
 	}
 }
 
+// restoreOrigin returns the properties for the dead letter of a QoS 0 message, which the outbox no longer has.
+func (r *relay) restoreOrigin(received packet.Properties) packet.Properties {
+	if !r.settings.Origin && !r.settings.TrustOrigin {
+		return received
+	}
+	return r.outbox.RestoreOrigin(received)
+}
+
 // fitOrigin removes the origin from a packet that is too large for the remote broker, and returns the packet's size.
 func (r *relay) fitOrigin(p *packet.Publish) int {
 	size := p.Size(r.remote.Version())

@@ -1,13 +1,22 @@
 package bridge_test
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 	"github.com/lacewing-mqtt/lacewing/plugins/bridge/bridgetest"
+	"github.com/lacewing-mqtt/lacewing/plugins/deadletter"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
 func originIn(p *packet.Publish) string {
@@ -36,6 +45,31 @@ func TestOutgoingOrigin(t *testing.T) {
 	}
 	if got := originIn(far.Want(large)); got != "" {
 		t.Errorf("got %q in a packet that is too large with it", got)
+	}
+}
+
+func TestDeadLetterKeepsItsOrigin(t *testing.T) {
+	for qos := range packet.QoS(2) {
+		far := bridgetest.NewRemote(t)
+		settings := bridgetest.Settings(far.Address, "proto_ver=mqttv5", "forwards=t", "origin=on")
+		b := broker{plugintest.StartWithStore(t, store.NewMemory(true), bridge.Descriptor(), settings...), t}
+		t.Cleanup(outbox.Go(func(ctx context.Context) { _ = b.Engine.Run(ctx) })) // it ends with the context
+		testkit.Must(t, b.Engine.EnableRetainer(engine.RetainerOptions{}))
+		far.Accept(packet.V5, packet.Connack{MaximumPacketSize: 200})
+		large := strings.Repeat("x", 200)
+		m := bridgetest.Message("t", large, qos, uint16(qos))
+		m.Retain = true
+		testkit.Must(t, b.connect().Send(m))
+		testkit.Eventually(t, "the dead letter", func() bool { return b.row().DeadLetters == 1 && b.row().Queue == 0 })
+		far.Close()
+		far.Accept(packet.V5, packet.Connack{SessionPresent: true})
+		letters := deadletter.NewStore(b.Engine, b.Plugins.FormatDeadLetter, slog.New(slog.DiscardHandler))
+		_, err := letters.Retry(t.Context(), plugins.KindBridge, "far", nil, false)
+		testkit.Must(t, err)
+		o, _ := engine.OriginOf(b.Engine.RetainedOf("t"))
+		if got, want := originIn(far.Want(large)), fmt.Sprintf("%d,%s,here,", o.Time.UnixMilli(), o.ID); got != want {
+			t.Errorf("QoS %d: got the origin %q, want %q", qos, got, want)
+		}
 	}
 }
 

@@ -86,7 +86,7 @@ func (r *relay) take(p *packet.Publish) error {
 			return r.deadLetter(m, err, false)
 		}
 		return r.queue.DeadLetter(r.outbox, &engine.Message{
-			Topic: string(queued.Topic), Payload: queued.Payload, Properties: queued.Properties, Retain: queued.Retain,
+			Topic: string(queued.Topic), Payload: queued.Payload, Properties: r.restoreOrigin(queued.Properties), Retain: queued.Retain,
 			HasExpiry: queued.HasExpiry, Expiry: queued.Expiry,
 		}, err, r.settings.config)
 	}

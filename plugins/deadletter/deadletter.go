@@ -3,12 +3,14 @@
 //
 // A dead letter is a message in a second outbox of its connector, so it is persisted, replicated, adopted and backed up
 // like a queued message. A user property in front of the message's own properties records why it is there.
+// Only the message's origin precedes it, because the engine recognizes a stored origin nowhere else.
 package deadletter
 
 import (
 	"bytes"
 	"crypto/rand"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -89,7 +91,8 @@ func New(m engine.Message, reason string, to Destination, ids *RetryIDs) *engine
 		h.RetryID = ids.assign(string(id))
 	}
 	text, _ := json.Marshal(h) // the fields cannot fail, and the result is a valid MQTT string
-	m.Properties = append(packet.Properties(nil).AddUser(headerProperty, string(text)), m.Properties...)
+	origin, own := cutOrigin(&m)
+	m.Properties = append(origin.AddUser(headerProperty, string(text)), own...)
 	m.QoS, m.HasExpiry, m.Expiry = 2, false, 0 // QoS 2 moves between nodes exactly once
 	return &m
 }
@@ -98,11 +101,14 @@ func New(m engine.Message, reason string, to Destination, ids *RetryIDs) *engine
 // listed and deleted.
 func open(x engine.OutboxEntry) (h header, m engine.Message) {
 	m = x.Message
-	value, rest, ok := cutUserProperty(m.Properties, headerProperty)
+	origin, own := cutOrigin(&m)
+	value, rest, ok := cutUserProperty(own, headerProperty)
 	if !ok || json.Unmarshal(value, &h) != nil || !h.QoS.Valid() {
 		return header{ID: strconv.FormatUint(x.Seq, 10), At: m.At, Reason: "unknown", QoS: m.QoS}, m
 	}
-	m.Properties, m.QoS = rest, h.QoS
+	if m.Properties, m.QoS = rest, h.QoS; len(origin) > 0 {
+		m.Properties = append(origin, rest...)
+	}
 	if h.Expiry != nil {
 		m.HasExpiry, m.Expiry = true, *h.Expiry
 	}
@@ -111,7 +117,7 @@ func open(x engine.OutboxEntry) (h header, m engine.Message) {
 
 // identify returns the ID and the time that open finds. A search reads millions, so it avoids decoding the whole header.
 func identify(x engine.OutboxEntry) (id string, at time.Time) {
-	value, _, _ := cutUserProperty(x.Properties, headerProperty)
+	value, _, _ := cutUserProperty(engine.PublisherProperties(&x.Message), headerProperty)
 	if rest, ok := bytes.CutPrefix(value, []byte(`{"id":"`)); ok {
 		id, rest, _ := bytes.Cut(rest, []byte(`","at":"`))
 		if text, _, _ := bytes.Cut(rest, []byte(`"`)); at.UnmarshalText(text) == nil {
@@ -120,6 +126,12 @@ func identify(x engine.OutboxEntry) (id string, at time.Time) {
 	}
 	h, _ := open(x)
 	return h.ID, h.At
+}
+
+// cutOrigin splits the properties of m into its stored origin, which may be empty, and the rest. Appending to the origin copies it.
+func cutOrigin(m *engine.Message) (origin, rest packet.Properties) {
+	rest = engine.PublisherProperties(m)
+	return slices.Clip(m.Properties[:len(m.Properties)-len(rest)]), rest
 }
 
 // cutUserProperty removes the first property if it is the named user property.

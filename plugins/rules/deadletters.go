@@ -116,7 +116,7 @@ func (in *input) stored(r *rule) engine.Message {
 	if slices.Contains(r.statement.Reads, SequenceField) {
 		fields = append(fields, field(SequenceField, number(in.sequenceNumber())))
 	}
-	if in.m != nil && slices.Contains(r.statement.Reads, originField) {
+	if in.mustRecordOrigin(r) {
 		fields = append(fields, field(originField, in.origin()))
 	}
 	m := engine.Message{Topic: inputTopic, QoS: 2, Payload: rulesql.Row{Value: object(fields...)}.AppendStored(nil)}
@@ -145,7 +145,7 @@ func (in *input) restore(r *rule, stored *engine.Message) error {
 		return errors.New("the FROM clause no longer matches the input")
 	}
 	in.event, in.at, in.conn = r.statement.Events[i], time.UnixMilli(row.Member("timestamp").Int()), noConnection
-	in.recorded, in.sequence = true, row.Member(SequenceField).Int()
+	in.recorded, in.sequence, in.knownOrigin = true, row.Member(SequenceField).Int(), row.Member(originField)
 	in.client.ClientID = row.Member("clientid").Str() + row.Member("client_id").Str()
 	for name, v := range row.Members() {
 		in.extra = append(in.extra, field(name, v))
@@ -158,6 +158,9 @@ func (in *input) restore(r *rule, stored *engine.Message) error {
 		}
 		if row.Has("from_clientid") {
 			in.m.From = row.Member("from_clientid").Str()
+		}
+		if r.readsOrigin && !in.hasOrigin() {
+			return errors.New("the rule reads the field origin, which was not stored with the input; leave that field out for the time of the retry")
 		}
 	}
 	return nil

@@ -283,7 +283,7 @@ func (x *execution) actOn(d *engine.Derivation, res result, republish bool) erro
 			case err == nil:
 				a.succeeded.Add(1)
 			case err == errOwnMessage, err == sink.ErrLoop:
-			case d.Refusable() && lacksRoom(err):
+			case (d.Refusable() || x.rerun && !republish) && lacksRoom(err): // a queued input stays in its queue
 				r.stats.refused.Add(1)
 				return fmt.Errorf("rule %s: %s: %w", r.Name, a, err)
 			default:
@@ -310,6 +310,8 @@ var errOwnMessage = errors.New("the message comes from a rule, and republishing 
 
 func (x *execution) perform(d *engine.Derivation, r *rule, a *action, row rulesql.Row, index, rows int) error {
 	switch {
+	case a.sink != nil && x.rerun: // the input has waited for room, and Put would drop the rows that then fill the queue
+		return a.sink.PutRecorded(x.sinkRow(r, a, row, index, rows), d)
 	case a.sink != nil:
 		return a.sink.Put(x.sinkRow(r, a, row, index, rows), d)
 	case a.republish != nil:
@@ -348,7 +350,9 @@ func (in *input) sinkRow(r *rule, a *action, row rulesql.Row, index, rows int) s
 			out.Message = m
 		}
 	}
-	if out.IsOnly = rows == 1 && !a.sharesSink; out.IsOnly && out.Message != nil && r.readsOrigin {
+	// A repair needs the origin even if r does not read it. A live message without one costs nothing unless r does.
+	out.IsOnly = rows == 1 && !a.sharesSink
+	if out.IsOnly && out.Message != nil && (r.readsOrigin || in.hasStoredOrigin() || in.recorded && in.hasOrigin()) {
 		out.Origin = in.origin()
 	}
 	return out

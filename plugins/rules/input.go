@@ -36,6 +36,8 @@ type input struct {
 	place      Place
 	undecoded  string // why a Sparkplug metric has no name or no value
 	sequence   int64  // the field "sequence", once it has been read
+
+	knownOrigin rulesql.Value // the field "origin", once it has been read or restored
 }
 
 // Shorter names for the constructors of values.
@@ -138,41 +140,6 @@ func (in *input) sequenceNumber() int64 {
 		}
 	}
 	return in.sequence
-}
-
-// originField is the field that says where a message was first published. "*" does not select it.
-const originField = "origin"
-
-// origin returns the origin that the message got when it arrived, or else what is known of its publisher.
-func (in *input) origin() rulesql.Value {
-	if i := slices.IndexFunc(in.extra, func(f rulesql.Member) bool { return f.Key == originField }); i >= 0 {
-		return in.extra[i].Value
-	}
-	m := in.m
-	o, isStored := engine.OriginOf(m)
-	if !isStored {
-		o = engine.Origin{Time: m.At, ClientID: m.From}
-	}
-	if !isStored && !in.recorded && in.event == rulesql.MessagePublish { // later, the ID would differ and the client may be another
-		o.ID = in.messageField("id").Str()
-		if in.e.env.Engine.HasVerifiedUsername(m) {
-			o.Username = m.Username
-		}
-	}
-	site, sites := "", make([]rulesql.Value, len(o.Sites))
-	for i, name := range o.Sites {
-		site, sites[i] = name, str(name)
-	}
-	fields := []rulesql.Member{
-		field("clientid", str(o.ClientID)), field("timestamp", number(o.Time.UnixMilli())), field("site", str(site)), field("sites", rulesql.ArrayValue(sites...)),
-	}
-	if o.ID != "" {
-		fields = append(fields, field("id", str(o.ID)))
-	}
-	if o.Username != "" {
-		fields = append(fields, field("username", str(o.Username)))
-	}
-	return object(fields...)
 }
 
 // tenant returns the name of the tenant that has caused the input, or "".
@@ -336,6 +303,9 @@ func (in *input) snapshot(d rulesql.Dialect) []byte {
 		if name == "payload" && in.m != nil && !utf8.Valid(in.m.Payload) {
 			all = append(all, field(payloadHex, str(shorten(fmt.Sprintf("%X", in.m.Payload[:min(len(in.m.Payload), maxShown)])))))
 		}
+	}
+	if d > 3 && in.hasOrigin() { // so that a test of this input sees the same
+		all = append(all, field(originField, in.origin()))
 	}
 	return rulesql.Row{Value: object(all...)}.AppendJSON(nil)
 }

@@ -14,7 +14,7 @@ import (
 // A repair runs a rule on the message that a sink's dead letter has with it. It has no execution, so it cannot reach another action or
 // sink, and changes none of the rule's counters.
 
-// letterFields are the fields of a message that a dead letter has, besides an origin that its rule has read. It lacks every other one,
+// letterFields are the fields of a message that a dead letter has, besides the origin, which it may have. It lacks every other one,
 // including those that are added later.
 var letterFields = strings.Fields("payload topic clientid client_id username qos retain flags timestamp publish_received_at event metadata")
 
@@ -32,7 +32,7 @@ type letterInput struct {
 // Field implements rulesql.Input.
 func (in *letterInput) Field(name string, d rulesql.Dialect) rulesql.Value {
 	isCut := in.letter.LacksClientID && (name == "clientid" || name == "client_id") || in.letter.LacksUsername && name == "username"
-	hasOrigin := name == originField && in.letter.Origin.Kind() == rulesql.Object
+	hasOrigin := name == originField && in.hasOrigin() // it cannot be derived from the rest of the message
 	if slices.Contains(letterFields, name) && !isCut || hasOrigin {
 		return in.input.Field(name, d)
 	}
@@ -77,8 +77,8 @@ func (s *ruleSet) planRepair(sinkName string, letter *sink.Letter, retryID strin
 	}
 	in := &letterInput{letter: letter, statement: r.statement, input: input{
 		e: s.e, event: rulesql.MessagePublish, at: m.At, client: publisherOf(m), conn: noConnection, m: m, rule: r.Name, recorded: true,
+		knownOrigin: letter.Origin,
 	}}
-	in.extra = []rulesql.Member{field(originField, letter.Origin)} // it must not be derived from the rest of the message
 	evaluator := &rulesql.Evaluator{UndefinedAsText: r.UndefinedAsText}
 	evaluator.Reset(in)
 	values, err := evaluator.Run(r.statement)

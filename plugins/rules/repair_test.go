@@ -244,6 +244,20 @@ func TestInterruptedRepairLosesNothing(t *testing.T) {
 	}
 }
 
+func TestRetryKeepsRowsThatFillTheSink(t *testing.T) {
+	b := startRepairs(t, "sink.web.queue.max_len=2")
+	b.bench.store(Rule{Name: "r", Dialect: 5, SQL: `SELECT payload.t AS t FROM "in"`, DeadLetters: true})
+	b.pub.Publish("in", "a b c d", false)
+	testkit.Must(t, b.Plugins.Steer(t.Context(), plugins.KindSink, "web", plugins.Action{Verb: plugins.Stop}))
+	b.setRule(`FOREACH split(payload, ' ') DO item AS t FROM "in"`, toWeb)
+	_, err := b.store.Retry(t.Context(), plugins.KindRule, "r", nil, false)
+	testkit.Must(t, err)
+	testkit.Eventually(t, "the retry", func() bool { return b.Engine.Outbox("rule/r").Info().Len == 0 })
+	if got := b.Engine.Outbox("sink/web").Info().Len; got != 4 {
+		t.Errorf("got %d queued rows, want 4", got)
+	}
+}
+
 func TestMissingFields(t *testing.T) {
 	b := start(t)
 	b.store(Rule{Name: "r", Dialect: 5, SQL: `SELECT clientid, payload.tmp AS temp, payload.rare AS rare, wrong FROM "in" WHERE temp > 20`})

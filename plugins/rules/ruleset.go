@@ -41,7 +41,8 @@ func compile(def Rule) (*rule, error) {
 	if len(def.Actions) > maxActions {
 		return nil, fmt.Errorf("a rule may have at most %d actions", maxActions)
 	}
-	r := &rule{Rule: def, statement: statement, stats: new(stats), readsOrigin: slices.Contains(statement.Reads, originField)}
+	r := &rule{Rule: def, statement: statement, stats: new(stats)}
+	r.readsOrigin = statement.Dialect > 3 && slices.Contains(statement.Reads, originField) && !statement.IsOwnName(originField)
 	for _, filter := range statement.Filters {
 		if id, ok := SourceOf(filter); ok && !slices.Contains(r.sources, id) {
 			r.sources = append(r.sources, id)

@@ -132,8 +132,9 @@ func (e *Engine) Rehearse(def Rule) (func(*engine.Message, Place) Outcome, error
 
 // outcome runs a rule on the input, and renders its actions without carrying them out.
 func (x *execution) outcome(r *rule, at time.Time) Outcome {
-	o := Outcome{At: at, Input: x.snapshot(r.statement.Dialect)}
+	o := Outcome{At: at}
 	rows := o.evaluate(&x.evaluator, r.statement)
+	o.Input = x.snapshot(r.statement.Dialect) // after the run, which may have derived the origin
 	for _, value := range rows[:min(len(rows), maxTrialRows)] {
 		row := rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}
 		if text := row.AppendJSON(nil); len(text) <= 4*maxShown {
@@ -272,6 +273,9 @@ var hexNoise = strings.NewReplacer("0x", "", "0X", "", `\x`, "", " ", "", "\t", 
 func (in *sampleInput) Field(name string, d rulesql.Dialect) rulesql.Value {
 	if v := in.given.Member(name); v.Kind() > rulesql.Null && (name != "payload" || in.m == nil) {
 		return v
+	}
+	if name == originField && d > 3 && in.event == rulesql.MessagePublish {
+		return in.origin(d)
 	}
 	return in.input.Field(name, d)
 }

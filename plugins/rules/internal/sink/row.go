@@ -31,7 +31,7 @@ type Row struct {
 	// Message is the input if that is a published message. IsOnly says that the rule gives the sink no other row for it.
 	Message *engine.Message
 	IsOnly  bool
-	// Origin is the message's field "origin" if the rule reads it. It is stored for a repair.
+	// Origin is the message's field "origin", which is stored for a repair. It may be undefined.
 	Origin rulesql.Value
 	// Properties are those of the input, if it is a message.
 	Properties packet.Properties

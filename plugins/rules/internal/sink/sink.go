@@ -436,7 +436,7 @@ func (k *Sink) Put(r Row, d *engine.Derivation) error {
 	return err
 }
 
-// PutRecorded is Put for a row from a recorded message. The caller has checked HalfFull, and counts or repeats a row that fails.
+// PutRecorded is Put for a row from a recorded message. The caller has waited for room, and counts or repeats a row that fails.
 func (k *Sink) PutRecorded(r Row, d *engine.Derivation) error {
 	via, err := k.checkLoop(&r)
 	if err != nil {

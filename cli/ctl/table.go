@@ -3,6 +3,7 @@ package ctl
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -26,6 +27,7 @@ type printer struct {
 	first    bool // no JSON row has been written yet
 	head     []string
 	tab      *tabwriter.Writer
+	buffer   *bufio.Writer // behind tab, which writes each cell and its padding separately
 }
 
 // printer returns a printer for aligned lines without a heading.
@@ -56,7 +58,8 @@ func (p *printer) row(value any, cells ...any) error {
 		return err
 	}
 	if p.tab == nil {
-		p.tab = tabwriter.NewWriter(p.out, 0, 8, 2, ' ', 0)
+		p.buffer = bufio.NewWriter(p.out)
+		p.tab = tabwriter.NewWriter(p.buffer, 0, 8, 2, ' ', 0)
 		if len(p.head) > 0 {
 			fmt.Fprintln(p.tab, strings.Join(p.head, "\t")) // Flush reports errors
 		}
@@ -66,7 +69,7 @@ func (p *printer) row(value any, cells ...any) error {
 		text[i] = p.cell(fmt.Sprint(c))
 	}
 	_, err := fmt.Fprintln(p.tab, strings.Join(text, "\t"))
-	return err
+	return cmp.Or(err, p.buffer.Flush()) // a row with one cell appears at once
 }
 
 // end finishes the table.
@@ -79,7 +82,7 @@ func (p *printer) end() error {
 		_, err := fmt.Fprintln(p.out, "\n]")
 		return err
 	case p.tab != nil:
-		return p.tab.Flush()
+		return cmp.Or(p.tab.Flush(), p.buffer.Flush())
 	case p.empty != "":
 		_, err := fmt.Fprintln(p.notes, p.empty)
 		return err

@@ -30,3 +30,32 @@ func TestTableShowsSpacesAroundAName(t *testing.T) {
 		}
 	}
 }
+
+type writeCounter struct {
+	strings.Builder
+	writes int
+}
+
+func (w *writeCounter) Write(b []byte) (int, error) {
+	w.writes++
+	return w.Builder.Write(b)
+}
+
+func TestTableIsWrittenInBlocks(t *testing.T) {
+	var out writeCounter
+	p := &printer{out: &out}
+	if err := p.row(nil, "title"); err != nil || out.String() != "title\n" {
+		t.Fatalf("after a row with one cell: got %q and %v, want the row at once", out.String(), err)
+	}
+	for range 100 {
+		if err := p.row(nil, "a", "b"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := p.end(); err != nil {
+		t.Fatal(err)
+	}
+	if want := "title\n" + strings.Repeat("a  b\n", 100); out.String() != want || out.writes != 2 {
+		t.Errorf("got %q in %d writes, want %q in 2", out.String(), out.writes, want)
+	}
+}

@@ -50,6 +50,10 @@ func (p position) String() string {
 	return string(b)
 }
 
+func (p position) has(n uint64) bool {
+	return slices.ContainsFunc(p, func(s span) bool { return s.first <= n && n <= s.last })
+}
+
 // add adds a number and reports whether it is new.
 func (p *position) add(n uint64) bool {
 	spans := *p

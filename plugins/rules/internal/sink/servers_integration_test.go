@@ -103,6 +103,32 @@ func testDatabase(t *testing.T, db *servertest.Server, kind, address, schema, bi
 		h.awaitOutage("lone")
 	})
 
+	t.Run("runs of rejected rows", func(t *testing.T) {
+		db.Exec("CREATE TABLE runs (n int NOT NULL)", "DELETE FROM lacewing_sink_positions")
+		h := open(t, direct, "INSERT INTO runs VALUES (${n})")
+		var reasons []string
+		for i, run := range []int{1, 2, 20, 1} {
+			for range run {
+				h.put(`{}`)
+				reasons = append(reasons, "")
+			}
+			h.put(`{"n":1}`)
+			h.wantDeadLetters(reasons...)
+			want(t, "SELECT count(*) FROM runs", fmt.Sprint(i+1))
+			want(t, "SELECT written FROM lacewing_sink_positions", fmt.Sprint("1-", len(reasons)+i+1))
+		}
+
+		// A row that comes again within a run does not become a second dead letter.
+		h.steer(plugins.Stop)
+		h.put(`{}`, `{}`, `{}`)
+		var copies []*engine.Message
+		q := h.set.Get("s").queue
+		q.Scan(func(x engine.OutboxEntry, _ bool) bool { copies = append(copies, x.Clone()); return true })
+		testkit.Must(t, q.Transfer(copies[0]))
+		h.steer(plugins.Start)
+		h.wantDeadLetters(append(reasons, "", "", "")...)
+	})
+
 	// A crash during a retry leaves rows both in the queue and among the dead letters.
 	t.Run("repeated retry", func(t *testing.T) {
 		db.Exec("CREATE TABLE retried (n int, CONSTRAINT small CHECK (n < 0))")

@@ -177,6 +177,7 @@ type sqlWriter struct {
 	sink    *Sink
 	db      database
 	skipped map[string]position // by series, the numbers of dead letters that the positions do not have yet
+	skips   int                 // dead letters since the last commit
 	unsafe  error               // why another attempt would write rows twice; it lasts until the sink is started again
 
 	inspectedAt time.Time
@@ -201,6 +202,7 @@ func (w *sqlWriter) skip(r *queuedRow) {
 	if deadletter.IsRetryID(r.series) { // the row keeps this ID for its next retry
 		return
 	}
+	w.skips++
 	if p := w.skipped[r.series]; len(p) < maxSpans && (len(w.skipped) < maxSpans || p != nil) {
 		p.add(r.number)
 		w.skipped[r.series] = p
@@ -208,15 +210,26 @@ func (w *sqlWriter) skip(r *queuedRow) {
 }
 
 func (w *sqlWriter) write(ctx context.Context, rows []*queuedRow) error {
-	return w.transact(ctx, rows, true)
+	if w.skips < 2 {
+		return w.transact(ctx, rows, w.skipped, true)
+	}
+	// Recording dead letters waits for the disk. In a run of bad rows that would happen for each row, so it follows the next good one.
+	if err := w.transact(ctx, rows, nil, true); err != nil {
+		return err
+	}
+	if err := w.transact(ctx, nil, w.skipped, true); err != nil {
+		return outage{fmt.Errorf("record dead letters in %s: %v", w.table, err)} // %v, because the rows are not at fault
+	}
+	return nil
 }
 
 func (w *sqlWriter) rehearse(ctx context.Context, rows []*queuedRow) error {
-	return w.transact(ctx, rows, false)
+	return w.transact(ctx, rows, nil, false)
 }
 
-// transact runs the statement for the rows that the positions do not have, and commits or rolls back.
-func (w *sqlWriter) transact(ctx context.Context, rows []*queuedRow, commit bool) error {
+// transact runs the statement for the rows that the positions do not have, and commits or rolls back. It adds skipped, which is
+// w.skipped or nil, to the positions.
+func (w *sqlWriter) transact(ctx context.Context, rows []*queuedRow, skipped map[string]position, commit bool) error {
 	ctx, cancel := context.WithTimeout(ctx, w.settings.timeout)
 	defer cancel()
 	if time.Since(w.inspectedAt) > inspectInterval {
@@ -232,11 +245,11 @@ func (w *sqlWriter) transact(ctx context.Context, rows []*queuedRow, commit bool
 			positions[r.series] = new(position)
 		}
 	}
-	if len(w.skipped) > 0 { // if a crash undid a dead letter that the position has, its row would be lost
+	if len(skipped) > 0 { // if a crash undid a dead letter that the position has, its row would be lost
 		if err := w.sink.queue.Sync(ctx); err != nil {
 			return outage{err}
 		}
-		for series := range w.skipped {
+		for series := range skipped {
 			positions[series] = new(position)
 		}
 	}
@@ -249,9 +262,11 @@ func (w *sqlWriter) transact(ctx context.Context, rows []*queuedRow, commit bool
 		if *positions[name], err = parsePosition(texts[i]); err != nil {
 			return outage{err}
 		}
-		positions[name].addAll(w.skipped[name])
+		positions[name].addAll(skipped[name])
 	}
-	fresh := slices.DeleteFunc(slices.Clone(rows), func(r *queuedRow) bool { return !positions[r.series].add(r.number) })
+	fresh := slices.DeleteFunc(slices.Clone(rows), func(r *queuedRow) bool {
+		return w.skipped[r.series].has(r.number) || !positions[r.series].add(r.number)
+	})
 	for i, name := range series {
 		texts[i] = positions[name].String()
 	}
@@ -267,7 +282,8 @@ func (w *sqlWriter) transact(ctx context.Context, rows []*queuedRow, commit bool
 	case isDuplicate(err) && !w.risk.Load().timeInKey: // with the time in its key, the row can succeed a moment later
 		return rejection{invalid{err}}
 	case err == nil && commit:
-		clear(w.skipped)
+		clear(skipped)
+		w.skips = 0
 		w.sink.ignored.pending.Add(int64(ignored))
 	}
 	return err

@@ -47,7 +47,7 @@ func TestExplainFindsLosses(t *testing.T) {
 	t.Parallel()
 	n := startWithStoppedConnectors(t, map[string]string{"bridge.idle.address": "127.0.0.1:1", "bridge.idle.start_type": "manual", "bridge.idle.forwards": "idle/#"})
 	putRule(t, n, "hot", `SELECT payload.temp AS temp, payload.unit AS unit FROM "sensors/#" WHERE qos = 1 AND temp > 20`, object{"type": "sink", "sink": "db"})
-	putRule(t, n, "own", `SELECT payload FROM "own" WHERE clientid = 'pump'`, object{"type": "sink", "sink": "db"})
+	putRule(t, n, "own", `SELECT payload FROM "own" WHERE payload != 'off' AND clientid = 'pump'`, object{"type": "sink", "sink": "db"})
 	putRule(t, n, "copy", `SELECT payload, payload.to AS target FROM "copy/#"`, object{"type": "republish", "topic": "${target}/hidden"})
 	lacewingAPI(t, n, 200, "PUT", "schemas/s", object{"type": "json", "definition": `{"required": ["kwh"]}`})
 	lacewingAPI(t, n, 200, "PUT", "validations/v", object{"schema": "s", "topics": []string{"meters/#", "up/meter"}})
@@ -110,6 +110,7 @@ func TestExplainFindsLosses(t *testing.T) {
 		}
 	}
 	wantTexts(t, lacewingAPI(t, n, 200, "POST", "explain", object{"topic": "own", "payload": "eA==", "base64": true}), "arrives:unsure", "the publisher's fields that rule own reads")
+	wantTexts(t, lacewingAPI(t, n, 200, "POST", "explain", object{"topic": "own", "payload": "off"}), "arrives:no")
 	wantTexts(t, lacewingAPI(t, n, 400, "POST", "explain", object{"topic": "own", "payload": "?", "base64": true}), "not valid base64")
 	if after := state(); after != before {
 		t.Errorf("the explanations have had an effect:\n%s\n%s", before, after)

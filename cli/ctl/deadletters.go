@@ -17,7 +17,7 @@ import (
 )
 
 // deadLetterPreview is the number of bytes of a payload that the table shows.
-const deadLetterPreview = 40
+const deadLetterPreview = 60
 
 // errDeadLettersOmitted follows the warning that names the nodes. Each node has its own dead letters, so a script must not take a
 // partial result for a complete one.
@@ -203,8 +203,12 @@ func (s *session) listDeadLetters(cmd *cobra.Command, kind lacewing.ConnectorKin
 		}
 		isPartial = isPartial || page.Omitted != ""
 		for _, d := range page.Value.Items {
-			payload := strconv.Quote(string(d.Payload[:min(len(d.Payload), deadLetterPreview)]))
-			if d.Size > deadLetterPreview {
+			content := d.Payload
+			if d.Input != nil && len(*d.Input) > 0 { // a sink's row does not show a field that the device has renamed
+				content = *d.Input
+			}
+			payload := strconv.Quote(string(content[:min(len(content), deadLetterPreview)]))
+			if len(content) > deadLetterPreview {
 				payload += "..."
 			}
 			topic := d.Topic

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/internal/rulesql"
@@ -32,6 +33,8 @@ type Prediction struct {
 	Outcome
 	RowCount  int
 	Condition string // the first condition of WHERE or INCASE that was not met, if there is no row
+	// FailsByPayload says that there is no row, and that only conditions on the payload were not met.
+	FailsByPayload bool
 	// Effects has an entry for each action on each of the first rows. IsPartial says that there are more rows.
 	Effects   []Effect
 	IsPartial bool
@@ -57,8 +60,9 @@ func (e *Engine) Predict(f Forecast, m *engine.Message) (p Prediction) {
 		p = Prediction{}
 		x.evaluator = rulesql.Evaluator{UndefinedAsText: r.UndefinedAsText, Allowance: allowance, Unmet: func(condition string) {
 			if p.Condition == "" {
-				p.Condition = shorten(condition)
+				p.Condition, p.FailsByPayload = shorten(condition), true
 			}
+			p.FailsByPayload = p.FailsByPayload && readsOnlyPayload(condition, r.statement.Dialect)
 		}}
 		x.evaluator.Reset(&x.input)
 		rows = p.evaluate(&x.evaluator, r.statement)
@@ -66,7 +70,7 @@ func (e *Engine) Predict(f Forecast, m *engine.Message) (p Prediction) {
 	})
 	defer turn.Release()
 	if p.RowCount, p.IsPartial = len(rows), len(rows) > maxTrialRows; p.RowCount > 0 || p.Error != "" {
-		p.Condition = ""
+		p.Condition, p.FailsByPayload = "", false
 	}
 	for _, value := range rows[:min(len(rows), maxTrialRows)] {
 		row := rulesql.Row{Value: value, UndefinedAsText: r.UndefinedAsText}
@@ -93,4 +97,10 @@ func (x *execution) predictAction(r *rule, a *action, row rulesql.Row, warn func
 		effect.Error, effect.Message = shorten(fmt.Sprintf("%s: %v", a, err)), nil
 	}
 	return effect
+}
+
+// readsOnlyPayload reports whether a condition reads no other field or column than the payload.
+func readsOnlyPayload(condition string, d rulesql.Dialect) bool {
+	s, err := rulesql.Compile(`SELECT payload FROM "#" WHERE `+condition, d)
+	return err == nil && !slices.ContainsFunc(s.Reads, func(name string) bool { return name != "payload" })
 }

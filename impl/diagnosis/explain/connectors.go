@@ -199,7 +199,7 @@ func (x *Explainer) judgeConnector(ctx context.Context, c *connectorFate, t targ
 		return
 	}
 	c.unchecked = "whether the remote system of " + title + " accepts the message"
-	advice := "find out why it does not send: lacewing ctl " + command
+	advice := "find out why it is behind or does not send: lacewing ctl " + command
 	switch r, err := askRoom.AskOne(ctx, x.cluster, row.Node, t); {
 	case err != nil:
 		c.unchecked = "the queue of " + title

@@ -174,7 +174,8 @@ func (x *Explainer) explainPrediction(ctx context.Context, w *messagePath, m *en
 			s.Outcome = api.StepOutcomePasses
 		}
 	}
-	if field := w.findUnknownField(f); field != "" && len(chain) == 0 && (p.RowCount == 0 || failed > 0) {
+	mayDiffer := p.RowCount == 0 && !p.FailsByPayload || failed > 0
+	if field := w.findUnknownField(f); field != "" && len(chain) == 0 && mayDiffer {
 		s.Message += "; it also reads a field of the publisher that is unknown here"
 		s.Details = append(s.Details, field+" is known only for a publisher that is named and connected")
 		w.doubtRule(f, "the publisher's fields that rule "+f.Name+" reads")

@@ -1,6 +1,11 @@
 package certfile
 
-import "crypto/x509"
+import (
+	"crypto/x509"
+	"errors"
+	"net"
+	"strings"
+)
 
 // Trust is why a listener has accepted a client's certificate. It can tell whether that still holds after the listener has reloaded its CAs.
 type Trust struct {
@@ -41,4 +46,10 @@ func ClientOptions(cas *x509.CertPool, intermediates []*x509.Certificate) x509.V
 		options.Intermediates.AddCert(c)
 	}
 	return options
+}
+
+// IsRejected reports whether err is the TLS alert with which a peer has rejected this side's certificate, or the lack of one.
+func IsRejected(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate") // a TLS alert has no exported type
 }

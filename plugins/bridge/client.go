@@ -11,6 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 	"github.com/lacewing-mqtt/lacewing/internal/periodic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
@@ -300,9 +301,12 @@ func (a attempt) handshake(conn *remoteConn, clientID string, clean bool, will *
 		hello.SessionExpiry = packet.SessionNeverExpires
 	}
 	ack, err := conn.Connect(hello)
-	if refused, ok := errors.AsType[*mqttclient.RefusedError](err); ok {
+	switch refused, isRefused := errors.AsType[*mqttclient.RefusedError](err); {
+	case isRefused:
 		return nil, refusal{refused}
-	} else if err != nil {
+	case certfile.IsRejected(err): // with TLS 1.3, that shows only after the handshake
+		return nil, fmt.Errorf("the remote broker rejected the bridge's certificate (check certfile, its expiry and its revocation): %w", err)
+	case err != nil:
 		return nil, fmt.Errorf("no CONNACK from the remote broker (check proto_ver, bridge_mode and ssl): %w", err)
 	}
 	return ack, nil

@@ -257,6 +257,14 @@ func TestALPN(t *testing.T) {
 	}
 }
 
+func TestRejectedCertificateIsNamed(t *testing.T) {
+	server := httptest.NewUnstartedServer(nil)
+	server.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert}
+	server.StartTLS()
+	defer server.Close()
+	start(t, bridgetest.Settings("mqtts://"+server.Listener.Addr().String(), "verify=verify_none")...).awaitError("rejected the bridge's certificate")
+}
+
 // On a slow link, the SUBACK arrives after everything that the remote broker has queued.
 func TestForwardsBehindIncomingBacklog(t *testing.T) {
 	far := bridgetest.NewRemote(t)

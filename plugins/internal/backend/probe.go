@@ -5,13 +5,12 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"net"
 	"net/http"
 	"net/netip"
-	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
@@ -50,13 +49,12 @@ func WithStatus(status int, err error) error {
 func NewCheck(subject string, err error) plugins.Check {
 	c := plugins.Check{Subject: subject, Outcome: plugins.Failed, Why: err}
 	marked, isMarked := errors.AsType[outcomeError](err)
-	op, isNetwork := errors.AsType[*net.OpError](err)
 	switch {
 	case err == nil:
 		c.Outcome = plugins.Passed
 	case isMarked:
 		c.Outcome = marked.outcome
-	case isNetwork && op.Op == "remote error" && strings.Contains(op.Error(), "certificate"): // a TLS alert has no exported type
+	case certfile.IsRejected(err):
 		c.Outcome = plugins.Rejected
 	case errors.Is(err, context.DeadlineExceeded):
 		c.Outcome, c.Why = plugins.Unreachable, errors.New("the server did not answer in time")

@@ -28,16 +28,19 @@ func newRemoteConn(conn net.Conn, e *engine.Engine, s attempt) *remoteConn {
 		return min(max(configured, z.MaxPacketSize), packet.MaxRemaining-packet.MaxString) // leaves room for receive_mountpoint
 	}
 	limitUnsent(conn)
-	if socket := socketOf(conn); socket != nil && s.keepAlive > 0 {
-		// Go's TCP keepalive probes an idle link every 15 seconds, whatever the MQTT keep-alive is. A failure only costs that traffic.
-		_ = socket.SetKeepAlive(false)
-	}
 	monitored := &monitoredConn{Conn: conn}
 	c := mqttclient.New(monitored, mqttclient.Options{
 		Version: s.version, Timeout: responseTimeout, MaxSize: maxSize(), BufferSize: chunkSize, BridgeMode: s.flagged,
 	})
 	c.CurrentMaxSize = maxSize
 	return &remoteConn{c, monitored}
+}
+
+// stopProbes turns off Go's TCP keepalive, which probes an idle link every 15 seconds, whatever the MQTT keep-alive is.
+func (c *remoteConn) stopProbes() {
+	if socket := socketOf(c.monitor.Conn); socket != nil {
+		_ = socket.SetKeepAlive(false) // a failure only costs that traffic
+	}
 }
 
 // socketOf returns the TCP connection under conn, or nil if it has none.

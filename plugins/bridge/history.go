@@ -80,6 +80,17 @@ func (book sessionBook) find(t target) sessionRecord {
 	return book.Records[t.digest]
 }
 
+// hasRetained reports whether the present data has got the retained messages of any session. An unknown session then follows a change of
+// the settings or of the address in use, and the local values are not newer than the remote ones.
+func (book sessionBook) hasRetained() bool {
+	for _, x := range book.Records {
+		if x.Known && !x.NeedsRetained {
+			return true
+		}
+	}
+	return false
+}
+
 // latest returns the target that the bridge has used last, or else the first.
 func (book sessionBook) latest(s *settings) target {
 	return s.targets[max(slices.IndexFunc(s.targets, func(t target) bool { return book.Records[t.digest].Current }), 0)]
@@ -182,7 +193,7 @@ func (r *relay) enterSession(ctx context.Context, clientID string, isInherited b
 	case !r.resumed:
 		x.Unreleased, x.NeedsRetained = 0, false
 	case !isKnown:
-		x.Unreleased, x.NeedsRetained = math.MaxUint16, true
+		x.Unreleased, x.NeedsRetained = math.MaxUint16, !r.book.hasRetained()
 	case !continues, r.note.hasLostHandshakes():
 		x.Unreleased = math.MaxUint16
 	}

@@ -93,6 +93,9 @@ func newRelay(c *client, conn *remoteConn, a attempt, ack *packet.Connack) *rela
 // run relays until the connection or ctx ends. It keeps reading while writes are blocked, which prevents a deadlock
 // with a remote broker that is itself blocked writing.
 func (r *relay) run(ctx context.Context) (err error) {
+	if r.keepAlive > 0 && r.keepAlive <= r.settings.keepAlive { // the remote broker may have asked for none, or for a longer one
+		r.remote.stopProbes()
+	}
 	r.replays.backlog = r.outbox.Info().Oldest
 	r.triage.reconnect(r.now)
 	r.resumeHolds()

@@ -114,6 +114,26 @@ func TestSessionOfEarlierReleaseIsKnown(t *testing.T) {
 	far.Want("new")
 }
 
+// The remote broker has a new name, and has queued a retained message while the site was down.
+func TestEditedAddressTakesRetainedMessages(t *testing.T) {
+	far := bridgetest.NewRemote(t)
+	b := start(t)
+	here := b.connect("down")
+	here.publish("down", 1, true, "old")
+	here.want("down", 1, "old")
+	b.Engine.Outbox("bridge/far").SetNote("down\x00#version=mqttv5 " + outbox.Digest("former.example:1883", "") + "\x00#emptied")
+	b.Configure(map[string]string{"bridge.far.address": far.Address, "bridge.far.proto_ver": "mqttv5", "bridge.far.subscription.1.topic": "down"})
+	far.Accept(packet.V5, present)
+	queued := bridgetest.Message("down", "new", 1, 1)
+	queued.Retain = true
+	far.MustSend(queued)
+	here.want("down", 1, "new")
+	testkit.Eventually(t, "the new value is retained", func() bool {
+		m := b.Engine.RetainedOf("down")
+		return m != nil && string(m.Payload) == "new"
+	})
+}
+
 func TestSeveralAddresses(t *testing.T) {
 	for _, isShared := range []bool{false, true} {
 		first, second := bridgetest.NewRemote(t), bridgetest.NewRemote(t)

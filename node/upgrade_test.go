@@ -165,7 +165,7 @@ func TestUpgradeAsksBeforeItConfines(t *testing.T) {
 		"a service for logins":          {format: "5", settings: logins + "auth.http.acl_req="},
 		"a service and a common rule":   {format: "5", settings: service, rules: allow},
 		"a service that only denies":    {format: "5", settings: service + "auth.http.acl_nomatch=per_client"},
-		"a policy that had no effect":   {format: "5", settings: service + "auth.http.acl_nomatch=allow", warning: "had no effect"},
+		"a policy that had no effect":   {format: "5", settings: service + "auth.http.acl_nomatch=deny", warning: "had no effect"},
 		"a service and a stated policy": {format: "5", settings: service + "mqtt.acl_nomatch=deny"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -200,6 +200,21 @@ func TestUpgradeWarnsOfTheReplaysOfGroups(t *testing.T) {
 			t.Errorf("with a group: %t; got %v and %s", hasGroup, err, log)
 		}
 	}
+}
+
+func TestUpgradeAsksBeforeAServiceOverridesDenyRules(t *testing.T) {
+	t.Parallel()
+	const service = "plugins.loaded=auth_http auth.http.auth_req=http://127.0.0.1:1/auth auth.http.auth_req.answer=auto auth.http.super_req= " +
+		"auth.http.acl_req=http://127.0.0.1:1/acl auth.http.acl_nomatch=allow zone.internal.enable_acl=on"
+	u := prepareUpgrade(t, `{deny, all, pubsub, ["secret/#"]}.`, "", service)
+	testkit.WriteFile(t, filepath.Join(u.dir, "access-stamp"), []byte("94406bf95e2f9c92/auto/internal/17 0\n"))
+	testkit.WriteFile(t, filepath.Join(u.dir, "format"), []byte("5\n"))
+	_, err := u.check()
+	wantTexts(t, fmt.Sprint(err), "even if an access rule denies it", "--set auth.http.acl_nomatch=per_client")
+
+	testkit.WriteFile(t, filepath.Join(u.dir, "format"), []byte("6\n"))
+	_, err = u.check()
+	testkit.Must(t, err)
 }
 
 func TestCheckListsTheUpgradeSteps(t *testing.T) {

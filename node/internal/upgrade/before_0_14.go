@@ -16,6 +16,7 @@ import (
 var before0_14 = []step{
 	{precedes: v0_14, name: "ask about control characters in topics", needsOwnDefaults: true, check: checkUnportableTopics},
 	{precedes: v0_14, name: "ask about the topics that an HTTP service ignores", check: checkIgnoredTopics, needsOwnDefaults: true},
+	{precedes: v0_14, name: "ask before an HTTP service overrides deny rules", check: checkAllowedTopics},
 	{precedes: v0_14, name: "advise on the topics that an HTTP service ignores", advise: adviseOnIgnoredTopics},
 	{precedes: v0_14, name: "advise on the replays of groups", advise: adviseOnReplays},
 }
@@ -66,13 +67,23 @@ func checkIgnoredTopics(a Access) error {
 		"to keep the earlier behavior, add %[1]s = per_client to the configuration", authhttp.NomatchKey)
 }
 
+// checkAllowedTopics concerns a value that earlier releases ignored, and that now takes precedence over all access rules.
+func checkAllowedTopics(a Access) error {
+	if !a.asksServiceAboutTopics() || a.Config.String(authhttp.NomatchKey) != "allow" {
+		return nil
+	}
+	return fmt.Errorf("the value allow of %[1]s had no effect, and would now permit each topic for which the service answers ignore, "+
+		"even if an access rule denies it. To keep the earlier behavior, set %[1]s = per_client; "+
+		"to permit those topics, start the node once with --set %[1]s=per_client, and then restart it", authhttp.NomatchKey)
+}
+
 // adviseOnIgnoredTopics concerns the sample URL, where usually no service answers, and a value of the key that earlier releases ignored.
 func adviseOnIgnoredTopics(a Access) []string {
 	switch value := a.Config.String(authhttp.NomatchKey); {
 	case a.isNewlyConfinedByService() && authhttp.HasSampleTopicURL(a.Config):
 		return []string{fmt.Sprintf("if a service answers at the default URL of auth.http.acl_req, a topic for which it answers ignore is now denied "+
 			"unless a rule allows it: to keep the earlier behavior, set %s = per_client", authhttp.NomatchKey)}
-	case a.asksServiceAboutTopics() && slices.Contains([]string{"allow", "deny", "deny_all"}, value):
+	case a.asksServiceAboutTopics() && slices.Contains([]string{"deny", "deny_all"}, value):
 		return []string{fmt.Sprintf("%[1]s = %[2]s had no effect, and now decides each topic for which the service answers ignore: "+
 			"to keep the earlier behavior, set %[1]s = per_client", authhttp.NomatchKey, value)}
 	}

@@ -29,10 +29,14 @@ func TestClusterStartsWithRowsBelowTheLowestLevel(t *testing.T) {
 			t.Errorf("while a member has not started: got %v, want %v", err, raftstore.ErrOlderNode)
 		}
 
+		addRule := []string{"rules", "add", "r", `SELECT origin.id AS id FROM "in"`, "--republish", "out"}
+		a.WantCtl("upgrade it first", addRule...)
+
 		cl.Start(late)
 		late.AwaitCtl("no-retain hp/#", "acl", "group", "show", "owners")
 		testkit.Eventually(t, "all rows have the new level", func() bool {
 			return a.Running().Store().HasLevel(featurelevel.Current) && b.Running().Store().HasLevel(featurelevel.Current)
 		})
+		a.MustCtl(addRule...)
 	})
 }

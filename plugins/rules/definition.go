@@ -175,6 +175,12 @@ func (r Rule) Warning() string {
 	return strings.Join(compiled.listMistakes(), "; ")
 }
 
+// ReadsOrigin reports whether a valid rule reads the origin of its messages.
+func (r Rule) ReadsOrigin() bool {
+	compiled, err := compile(r)
+	return err == nil && compiled.readsOrigin
+}
+
 // Filters returns the topic filters of the messages on which a rule runs. It returns nil if the rule runs only on events,
 // or is invalid.
 func (r Rule) Filters() []string {

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/internal/conv"
 	"github.com/lacewing-mqtt/lacewing/internal/audit"
+	"github.com/lacewing-mqtt/lacewing/internal/featurelevel"
 	"github.com/lacewing-mqtt/lacewing/plugins/rules"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -96,6 +97,11 @@ func (s *Rules) correctCreation(ctx context.Context, r rules.Rule) {
 func (s *Rules) storeRule(ctx context.Context, e *rules.Engine, r rules.Rule, create bool) error {
 	if err := rules.CheckRule(r); err != nil {
 		return invalid(err)
+	}
+	if !r.Disabled && r.ReadsOrigin() { // an older member would store rows without it, and could not repair them
+		if err := s.cluster.Store.RequireLevel(ctx, featurelevel.Origins); err != nil {
+			return err
+		}
 	}
 	definition, _ := json.Marshal(r) // strings and booleans always encode
 	stored := raftstore.Rule{Name: r.Name, Definition: string(definition)}

@@ -70,7 +70,7 @@ func (t trialPlugin) try(ctx context.Context, env plugins.Env) error {
 		return nil
 	case luahook.Name: // it would run the scripts
 		warnings, err := luahook.Compile(cfg)
-		t.warn("a Lua file does not compile", warnings)
+		t.warn("a Lua file is unreadable or does not compile", warnings)
 		if errors.Is(errors.Join(t.checker.errs...), luahook.ErrNoChoice) { // the upgrade has asked already
 			return err
 		}

@@ -118,6 +118,16 @@ func TestCheckReadsScriptsAndTheFilesOfConnectors(t *testing.T) {
 	}
 }
 
+// "sudo -u" keeps a working directory that the node's user may not read. A file in place of the folder also fails for root.
+func TestCheckPassesInAnUnreadableWorkingDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	testkit.WriteFile(t, "hook_lua", nil)
+	_, warnings, err := checkSettings(t, "plugins.loaded=lua_hook", "lua_hook.on_error=reject")
+	if err != nil || !strings.Contains(warnings, "working directory") {
+		t.Errorf("got %v and the warnings %q", err, warnings)
+	}
+}
+
 func TestCheckReportsAllErrors(t *testing.T) {
 	t.Parallel()
 	_, warnings, err := checkSettings(t, "mqtt.max_packet_size=big", "mqtt.acl_file=missing.conf", "cluster.tls.keyfile=key.pem", "rule.a.log=on",

@@ -17,16 +17,19 @@ func Compile(cfg *config.Config) (warnings []error, err error) {
 	if !cfg.Has(onErrorKey) { // an embedding program can replace the plugin
 		return nil, nil
 	}
+	all := configuredFolders(cfg)
 	if dir := cfg.Path("lua_hook.dir"); dir != "" {
 		if _, err := os.Stat(dir); err != nil {
 			return nil, fmt.Errorf("lua_hook.dir: %w", err)
 		}
+	} else if _, err := all[:1].list(extension); err != nil { // it is in the working directory, which need not be the node's
+		all, warnings = all[1:], []error{fmt.Errorf("%w; run the check in the node's working directory to include it", err)}
 	}
-	scripts, err := configuredFolders(cfg).list(extension)
+	scripts, err := all.list(extension)
 	if err != nil {
 		return nil, err
 	}
-	files, err := Files(cfg)
+	files, err := all.listAll()
 	if err != nil {
 		return nil, err
 	}

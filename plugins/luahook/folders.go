@@ -52,9 +52,12 @@ func configuredFolders(cfg *config.Config) folders {
 
 // Files returns the paths of all scripts and modules, including the disabled ones. Its keys are their slash-separated names within
 // their folders. The plugin need not be running.
-func Files(cfg *config.Config) (map[string]string, error) {
+func Files(cfg *config.Config) (map[string]string, error) { return configuredFolders(cfg).listAll() }
+
+// listAll is [Files] for the folders f.
+func (f folders) listAll() (map[string]string, error) {
 	paths := map[string]string{}
-	for _, dir := range slices.Backward(configuredFolders(cfg)) {
+	for _, dir := range slices.Backward(f) {
 		err := fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
 			switch {
 			case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission): // the plugin cannot run scripts from there either

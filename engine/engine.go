@@ -345,6 +345,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	e.cancel()
 	err := e.workers.wait(ctx)
 	e.links.awaitAcknowledgments(ctx)
+	e.links.collectAcknowledgments(ctx)
 	for from := ""; !e.halted.Load(); {
 		some := e.sessions.chunkFrom(from)
 		if len(some) == 0 {

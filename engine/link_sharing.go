@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -83,4 +84,24 @@ func (e *Engine) HurryLinks() {
 			c.Do(func(b *Batch) { c.sendSync(b, syncHurry, nil) })
 		}
 	}
+}
+
+// collectTimeout bounds how long a shutdown waits for the acknowledgments that its peers are delaying.
+const collectTimeout = 10 * LinkAckDelay
+
+// collectAcknowledgments ends the longer delay of the peers before a closing engine drops its links. It would otherwise send all
+// messages of that delay again after its restart.
+func (l *links) collectAcknowledgments(ctx context.Context) {
+	var peers []string
+	for _, c := range l.connected() {
+		if c.followsAckDelay(l.e) {
+			peers = append(peers, c.link.peer)
+		}
+	}
+	if len(peers) == 0 || l.e.halted.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
+	defer cancel()
+	_ = l.e.FlushLinks(ctx, peers) // what is left stays queued
 }

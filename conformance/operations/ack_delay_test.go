@@ -1,6 +1,8 @@
 package operations
 
 import (
+	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -93,4 +95,39 @@ func TestOnlyOrdinaryMessagesFollowALongAckDelay(t *testing.T) {
 	if longest < 10*engine.LinkAckDelay {
 		t.Errorf("an ordinary message was acknowledged after at most %v", longest)
 	}
+}
+
+// Without a handover, nothing else ends the delay before the links close.
+func TestALongAckDelayRepeatsNoMessageAfterAGracefulRestart(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl := clustertest.Simulated.StartReplicated(t, 3, 3, "store.ack_delay=1s", "cluster.handover_timeout=0s")
+		from, to := cl.Nodes[0], cl.Nodes[1]
+		backEnd := to.Connect("back end", clustertest.Persistent)
+		testkit.Must(t, backEnd.Subscribe("readings", 1))
+		device, sent := from.Connect("device"), 0
+		publish := func() {
+			sent++
+			testkit.Must(t, device.Publish("readings", 1, false, strconv.Itoa(sent)))
+			m, err := backEnd.Message()
+			testkit.Must(t, err)
+			if string(m.Payload) != strconv.Itoa(sent) {
+				t.Fatalf("got message %s instead of %d", m.Payload, sent)
+			}
+		}
+		isDelayed := func() bool {
+			publish()
+			time.Sleep(2 * engine.LinkAckDelay) // simulated
+			return slices.ContainsFunc(from.Running().Engine().Links(), func(l engine.LinkInfo) bool { return l.Queue > 2 })
+		}
+		for range 3 { // a ping can end one of the waits early
+			for limit := sent + 200; !isDelayed(); {
+				if sent == limit {
+					t.Fatal("no acknowledgment is delayed")
+				}
+			}
+			cl.Restart(from)
+			device = from.Connect("device")
+			publish()
+		}
+	})
 }

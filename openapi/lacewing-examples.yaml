@@ -150,10 +150,10 @@ explain.payload:
     receivers: 0
     connectors: [{kind: sink, name: alerts, node: emqx@127.0.0.1, state: running, arrives: 'no', queue: 0}]
     steps:
-      - {stage: rules, outcome: note, node: emqx@127.0.0.1, rule: hot, message: rule hot yields no row for the message, condition: temp > 20,
+      - {stage: rules, outcome: note, rule: hot, message: rule hot yields no row for the message, condition: temp > 20,
         advice: 'compare the payload with the rule''s conditions: lacewing ctl rules show hot'}
       - {stage: delivery, outcome: note, node: emqx@127.0.0.1, message: 'sink alerts gets no row; its state is running, and its queue is empty'}
-      - {stage: routes, outcome: ends, node: emqx@127.0.0.1, message: 'no subscriber can currently receive sensors/pump-7, and no connector gets the message'}
+      - {stage: routes, outcome: ends, message: 'no subscriber can currently receive sensors/pump-7, and no connector gets the message'}
 list_delayed:
   given: [delayed]
   response:

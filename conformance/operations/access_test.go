@@ -156,6 +156,7 @@ var otherTags = strings.Fields(`Topics Clients Tenants Streams Rules Cluster Ove
 var exemptions = map[string]string{
 	"lacewing cancel_device_user_import": "it stores nothing",
 	"v5 clear_cache":                     "it stores nothing",
+	"lacewing forget_site":               "it changes no access",
 	"lacewing log_out":                   "the lease covers logouts",
 	"v5 create_authenticator":            "it changes settings",
 	"v5 create_source":                   "it changes settings",

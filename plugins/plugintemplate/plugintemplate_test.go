@@ -37,7 +37,7 @@ func (l *lines) take() string {
 // TestEveryHook finds a hook that the engine has and the template does not show.
 func TestEveryHook(t *testing.T) {
 	left := []string{
-		"Foresee", "AffectsSubscription", "Happened", "Lost", // for the broker's own diagnosis
+		"Foresee", "AffectsSubscription", "Happened", "Slow", "Lost", "ConnectorLost", // for the broker's own diagnosis
 		"DollarOnly", "PublishTurn", // not hooks
 	}
 	hooks := reflect.ValueOf((&template{}).hooks())

@@ -52,6 +52,9 @@ func (g *group) current(id uint64, p tracker.Progress) bool {
 // replaced reports whether the node of a member now has another copy, because it has lost that one.
 func (g *group) replaced(id uint64) bool {
 	node := g.config().Nodes[id]
+	if node == g.n.o.Node {
+		return id != g.Copy
+	}
 	return slices.ContainsFunc(g.peers, func(p *peer) bool { return p.node == node && p.copy != raft.None && p.copy != id })
 }
 

@@ -37,7 +37,7 @@ func TestExplain(t *testing.T) {
 			testkit.Eventually(t, name+" has left", func() bool { _, isConnected := n.Engine().Client(name); return !isConnected })
 		}
 	}
-	for _, id := range []string{"eve", "stranger"} {
+	for _, id := range []string{"eve", "unlisted"} {
 		if _, err := testclient.Dial(n.Addr("mqtt:tcp external"), login(id, "eve", "wrong")); err == nil {
 			t.Fatalf("%s has logged in with a wrong password", id)
 		}

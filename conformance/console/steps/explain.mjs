@@ -1,5 +1,5 @@
 // The page Explain and the events of connectors. The node has the admin ada, the viewer vic, the listener second, and the bridge hub for up/#, which
-// cannot connect. The users ann, bob and eve have logged in and left, and eve has then sent a wrong password, as has the client "stranger".
+// cannot connect. The users ann, bob and eve have logged in and left, and eve has then sent a wrong password, as has the client "unlisted".
 import { same } from '../session.mjs'
 
 export default async function ({ page, main, step, go, button, field, row, see, until, inspect, logIn, logOut, request }, endpoint) {
@@ -29,7 +29,7 @@ export default async function ({ page, main, step, go, button, field, row, see, 
 		await api('DELETE', 'device_users?name=ann')
 		await explain({ Topic: 'news', Publisher: 'ann' }, 'would not reach any client', 'no user has the username "ann"')
 		await explain({ Topic: 'news', Publisher: 'eve' }, 'would not reach any client', /latest login was rejected.*wrong password/)
-		await explain({ Topic: 'news', Publisher: 'stranger' }, /latest login was rejected.*wrong password/)
+		await explain({ Topic: 'news', Publisher: 'unlisted' }, /latest login was rejected.*wrong password/)
 		await lacks(/no username|no rule allows/)
 		await api('POST', `nodes/${encodeURIComponent('emqx@127.0.0.1')}/listeners/${encodeURIComponent('mqtt:tcp second')}/stop`)
 		await explain({ Topic: 'news', Publisher: 'bob' }, 'would not reach any client', 'mqtt:tcp second, is stopped')

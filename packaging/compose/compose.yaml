@@ -8,7 +8,7 @@
 name: lacewing
 
 x-node: &node
-  image: lacewing:0.13.0
+  image: lacewing:0.14.0
   pull_policy: never # n1 builds the image for all nodes
   restart: unless-stopped
   stop_grace_period: 60s # longer than node.shutdown_timeout

@@ -14,7 +14,7 @@
 name: lacewing
 
 x-node: &node
-  image: lacewing:0.13.0
+  image: lacewing:0.14.0
   build: ../..
   pull_policy: never
   network_mode: host # the nodes use the machines' addresses, and see those of their clients

@@ -1,4 +1,4 @@
-# A three-node cluster. Build the image in the repository root (docker build -t lacewing:0.13.0 .), push it to a
+# A three-node cluster. Build the image in the repository root (docker build -t lacewing:0.14.0 .), push it to a
 # registry that Kubernetes can pull from, and set "image" below. Then run:
 #
 #   kubectl create secret generic lacewing --from-literal=cookie="$(openssl rand -hex 32)" --from-literal=password="$(openssl rand -hex 16)"
@@ -117,7 +117,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: lacewing}
       containers:
         - name: lacewing
-          image: lacewing:0.13.0
+          image: lacewing:0.14.0
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

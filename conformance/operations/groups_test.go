@@ -204,3 +204,28 @@ func TestCleanupOfASaleCanBeFinishedLater(t *testing.T) {
 		testkit.Must(t, newer.Publish("hp/sn1/state", 1, false, "it is still connected"))
 	})
 }
+
+func TestOfflineMemberQueuesWhileTheClockIsUnset(t *testing.T) {
+	simcluster.Bubble(t, func(t *testing.T) {
+		cl, leader, home, _ := startThree(t, clustertest.OneCopy)
+		restart := func(offset time.Duration) {
+			cl.Kill(home)
+			home.Machine.ClockOffset = offset
+			cl.Start(home)
+			cl.AwaitServing(cl.Nodes...)
+		}
+		leader.MustCtl("acl", "group", "set", "seller", "allow subscribe hp/sn1/state")
+		leader.MustCtl("acl", "group", "join", "installer", "seller", "--until", "24h")
+		app := home.Connect("app", withUsername("installer"), clustertest.Persistent)
+		testkit.Must(t, app.Subscribe("hp/sn1/state", 1))
+		app.Leave()
+		time.Sleep(time.Second) // simulated
+
+		restart(time.Until(time.Unix(100, 0)))
+		testkit.Must(t, home.Connect("sn1").Publish("hp/sn1/state", 1, false, "in 1970"))
+		restart(0)
+		if m, err := home.Connect("app", withUsername("installer"), clustertest.Persistent).Message(); err != nil || string(m.Payload) != "in 1970" {
+			t.Fatalf("got %q and %v", m.Payload, err)
+		}
+	})
+}

@@ -91,7 +91,7 @@ type Chain struct {
 	Style    Style
 	Index    *GroupIndex // may be nil
 
-	skipsGroups bool // see SplitGroups
+	skipsGroups, ignoresExpiry bool // see SplitGroups
 }
 
 // Style says how a [Chain] differs on a node that runs with the configuration of EMQ or EMQX.

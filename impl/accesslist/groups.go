@@ -19,6 +19,9 @@ import (
 // clockCheckInterval bounds the wait for the next expiry, because a timer does not notice a step of the clock.
 const clockCheckInterval = 5 * time.Second
 
+// unknownTime is the time of a clock that is unset.
+const unknownTime = math.MaxInt64
+
 // A Clock returns the time by which memberships expire.
 type Clock func() time.Time
 
@@ -30,7 +33,7 @@ func (c Clock) Unix() int64 {
 			return now.Unix()
 		}
 	}
-	return math.MaxInt64
+	return unknownTime
 }
 
 // DescribeGroup names a group in a message.
@@ -70,7 +73,7 @@ func (c Chain) eachGroupIn(memberships []raftstore.Membership, visit func(*rafts
 	}
 	var now int64
 	for _, m := range memberships {
-		if m.Until != 0 && now == 0 {
+		if m.Until != 0 && now == 0 && !c.ignoresExpiry {
 			now = c.Now.Unix()
 		}
 		if g := c.View.Group(m.Group); g != nil && !m.HasExpired(now) && !visit(g) {
@@ -90,10 +93,12 @@ func (c Chain) IsSuperuser(username string) bool {
 	return user.Superuser
 }
 
-// SplitGroups implements engine.GroupAware.
+// SplitGroups implements engine.GroupAware. The first result grants no access, and only says what an offline session may go on queuing. A clock
+// that is unset cannot tell that a membership has expired either, so it costs no member its messages.
 func (c Chain) SplitGroups() (groups, others engine.Authorizer) {
 	without := c
 	without.skipsGroups = true
+	c.ignoresExpiry = c.Now.Unix() == unknownTime
 	return groupRules{c}, without
 }
 
@@ -213,8 +218,12 @@ func (f *GroupFollower) Await(ctx context.Context) error {
 func (f *GroupFollower) takeChanged() []string {
 	view, now, users := f.store.View(), f.now.Unix(), map[string]bool{}
 	view.ChangedMembers(f.seen, func(username string) { users[username] = true })
-	// The clock can also step back, or be set for the first time.
-	view.EachExpiringMembership(min(f.seenAt, now), max(f.seenAt, now), func(m raftstore.Membership) { users[m.Username] = true })
+	// The clock can also step back. When it is set for the first time, every membership with an expiry turns out to be valid or not.
+	after, through := min(f.seenAt, now), max(f.seenAt, now)
+	if after != unknownTime && through == unknownTime {
+		after = 0
+	}
+	view.EachExpiringMembership(after, through, func(m raftstore.Membership) { users[m.Username] = true })
 	f.seen, f.seenAt = view, now
 	for username := range users {
 		f.cache.CleanACLOfUser(username)

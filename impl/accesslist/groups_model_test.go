@@ -209,3 +209,20 @@ func TestGroupsAgainstAModel(t *testing.T) {
 		}
 	}
 }
+
+// An offline session goes on queuing while the clock is unset, so it needs a check if its membership turns out to have expired.
+func TestSettingTheClockRevisesExpiredMembers(t *testing.T) {
+	s, now := openStore(t), time.Unix(100, 0)
+	members := []raftstore.Membership{{Username: "expired", Until: modelStart.Unix() - 1}, {Username: "lasting"}, {Username: "valid", Until: modelStart.Unix() + 1}}
+	testkit.Must(t, s.ChangeGroups(t.Context(), raftstore.GroupChange{Name: "g", Rules: []raftstore.AccessRule{{Permission: "allow", Action: "all", Topic: "t"}}, AddMembers: members}))
+	follower := NewGroupFollower(new(cleanings), s, func() time.Time { return now })
+	for _, step := range []struct {
+		now  time.Time
+		want string
+	}{{now.Add(time.Second), "[]"}, {modelStart, "[expired valid]"}, {modelStart, "[]"}} {
+		now = step.now
+		if got := fmt.Sprint(slices.Sorted(slices.Values(follower.takeChanged()))); got != step.want {
+			t.Errorf("at %v: got %s, want %s", now, got, step.want)
+		}
+	}
+}

@@ -398,6 +398,31 @@ func TestDelayedWhileStoreFails(t *testing.T) {
 	s.want("PUBLISH d=will q1 #1")
 }
 
+// A node whose script cannot load answers ServerUnavailable, and the publisher of a delayed message cannot send it again.
+func TestDelayedMessageWaitsForUnavailableHook(t *testing.T) {
+	w := newWorld(t)
+	answer := packet.ServerUnavailable
+	defer w.e.AddHooks("delay", engine.Hooks{Publish: func(m *engine.Message) (bool, packet.ReasonCode) {
+		if m.Topic != "later" {
+			return false, answer
+		}
+		testkit.Must(t, w.e.Delay(m, "d", w.now().Add(5*time.Second)))
+		return true, 0
+	}})()
+	s, p := w.connect(packet.V5, "s"), w.connect(packet.V5, "p")
+	s.say(sub("d", 1))
+	p.say(pub("later", "first", 1, 1), pub("later", "second", 1, 2))
+	w.commit()
+	s.all()
+	w.pass(time.Minute)
+	w.commit()
+	s.want()
+	answer = packet.Success
+	w.pass(time.Second)
+	w.commit()
+	s.want("PUBLISH d=first q1 #1", "PUBLISH d=second q1 #2")
+}
+
 // actor is a client that keeps its own side of the protocol over crashes of the broker.
 type actor struct {
 	id   string

@@ -52,7 +52,7 @@ type Hooks struct {
 	// Publish is called before each message is routed, whether it comes from a client or from Engine.Publish. It may
 	// veto or change m, which is valid only during the call. If it returns handled, the hook has consumed the message:
 	// no other hook or subscriber sees it, and the publisher receives code. ServerUnavailable rejects m as a full store does, so
-	// that no publisher of QoS 1 or 2 takes it for delivered.
+	// that no publisher of QoS 1 or 2 takes it for delivered. A delayed message is then tried again, and later ones wait for it.
 	Publish func(m *Message) (handled bool, code packet.ReasonCode)
 	// DollarOnly declares that Publish ignores messages whose topic does not begin with "$", so the engine may skip those calls.
 	DollarOnly bool

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/heap"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -330,7 +331,13 @@ func (d *delayed) publishDue(b *Batch, now int64) {
 		receipt := b.beginReceipt(delayedReceipt, x.m.Number.Load(), Fence{})
 		m := *e.withCurrentAge(&x.m.Message)
 		message.FlagsOf(&m).MustRetain = m.Retain && m.QoS > 0 // Delay has checked the retainer's limits
-		if _, err := b.inject(&m, true); err != nil {
+		_, err := b.inject(&m, true)
+		if errors.Is(err, packet.ServerUnavailable) { // no publisher can send it again, so the next tick does
+			b.endReceipt(receipt)
+			d.giveBack(x)
+			break
+		}
+		if err != nil {
 			if suppressed, ok := mayLog(&e.delayedFailedLog, e.clock.Load()); ok {
 				e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, loglimit.Key, suppressed)
 			}

@@ -87,7 +87,7 @@ func (r *request) decide(a response, b body) (engine.Decision, error) {
 		}
 		switch { // a restriction is never dropped
 		case r.kind != loginRequest:
-		case b.fields["acl"] != nil || b.fields["expire_at"] != nil:
+		case b.fields["acl"] != nil || b.fields["expire_at"] != nil || b.fields["client_attrs"] != nil:
 			return r.readGrants(b.text)
 		case b.hasStray("acl") || b.hasStray("expire_at"):
 			return engine.Decision{}, fmt.Errorf(`%w: the field "acl" or "expire_at" is not in a valid JSON object`, errMalformed)

@@ -98,3 +98,14 @@ func testGranted(t *testing.T, format string) {
 		t.Errorf("got %+v, %v", d, err)
 	}
 }
+
+// A deny rule can depend on an attribute, so every kind of answer passes the attributes on.
+func TestAttributesApplyWithEveryAnswer(t *testing.T) {
+	for name, r := range map[string]*request{"auto": {needsYes: true}, "status": {}, "json": {jsonAnswer: true}} {
+		r.kind = loginRequest
+		d, err := r.interpret(response{status: http.StatusOK, body: []byte(`{"result":"allow","client_attrs":{"role":"guest"}}`)})
+		if role, _ := d.Attributes.Get("role"); err != nil || role != "guest" {
+			t.Errorf("%s: got %+v and %v", name, d, err)
+		}
+	}
+}

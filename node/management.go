@@ -189,7 +189,7 @@ func (n *Node) openControlSocket() error {
 		DataDir: n.data.Path, Listen: cmp.Or(n.sockets, cluster.SystemSockets()).Listen, PeerPrefix: impl.ControlPeer,
 	})
 	if err != nil {
-		return &StartError{What: "control socket " + n.data.File(controlsocket.Name), Err: err, Code: ExitData}
+		return &StartError{What: "cannot open the control socket", Err: err, Code: ExitData}
 	}
 	if socket.MovedBecause != nil {
 		n.log.Info("control socket moved out of the data directory", "path", socket.Addr().String(), "reason", startup.Cause(socket.MovedBecause))

@@ -30,7 +30,7 @@ var differences = []struct {
 			text = listOrNone(s.AuthPlugins)
 			return text, text
 		})},
-	{alarm.AuthSettingsDiffer, "Correct and reload the nodes' files, or run: lacewing ctl config set KEY VALUE", compareAccessSettings},
+	{alarm.AuthSettingsDiffer, "Finish any rolling upgrade first. Correct and reload the nodes' files, or run: lacewing ctl config set KEY VALUE", compareAccessSettings},
 	{alarm.CRLsDiffer, "Copy the current CRL file to every node", compareCRLs},
 }
 

@@ -75,6 +75,20 @@ func (q *queue) start() {
 	q.putSession()
 }
 
+// startUnlessClosed is start for a node that may be killed meanwhile. The simulation kills a node by closing it, which a real node does
+// only after its engines have stopped. A plain journal would otherwise start goroutines that nothing ends.
+func (q *queue) startUnlessClosed() bool {
+	if q.Home() == "" {
+		q.busy <- struct{}{}
+		defer func() { <-q.busy }()
+		if q.closed.Load() {
+			return false
+		}
+	}
+	q.start()
+	return true
+}
+
 func (q *queue) next() uint64 { return q.first + uint64(len(q.items)) }
 
 func (q *queue) putSession() {

@@ -271,7 +271,10 @@ func (s *simulation) open(id string, owner bool) {
 		}
 		q.skipRewrite, q.plant = s.plant.earlyDiscard, s.plant
 		e := &simEngine{queue: q, node: n, loaded: slices.Clone(q.items), loadedNext: q.next()}
-		q.start()
+		if !q.startUnlessClosed() {
+			s.opened <- opened{node: n, err: ErrClosed}
+			return
+		}
 		s.opened <- opened{node: n, engine: e}
 		if err := q.turnPages(func() bool { return s.node(id) == n }); err != nil {
 			s.opened <- opened{node: n, err: err}

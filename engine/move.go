@@ -543,15 +543,37 @@ func (m *moves) releaseArrivals(b *Batch, peer string, arrivals []*Session) {
 // releaseStubs ends the stubs that forward to peer, and stops the others from waiting for its marker.
 func (m *moves) releaseStubs(b *Batch, peer string) {
 	for _, s := range m.allStubs() {
-		mv := s.moving.Load()
-		switch {
-		case mv == nil || mv.out == nil:
-		case mv.out.to == peer:
-			m.endStub(b, s)
-		case mv.out.bitOf(peer) != 0:
-			m.noteCutPassed(b, s, mv.out, mv.out.bitOf(peer))
+		m.releaseStub(b, s, peer)
+	}
+}
+
+func (m *moves) releaseStub(b *Batch, s *Session, peer string) {
+	switch mv := s.moving.Load(); {
+	case mv == nil || mv.out == nil:
+	case mv.out.to == peer:
+		m.endStub(b, s)
+	case mv.out.bitOf(peer) != 0:
+		m.noteCutPassed(b, s, mv.out, mv.out.bitOf(peer))
+	}
+}
+
+// releaseFromUnlinked is releaseStub for the peers that have no link session. nodeGone misses a stub that is registered just after it,
+// and a crash can preserve the end of a link session without what nodeGone has staged.
+func (m *moves) releaseFromUnlinked(b *Batch, s *Session) {
+	mv := s.moving.Load()
+	if mv == nil || mv.out == nil {
+		return
+	}
+	for i, peer := range mv.out.nodes {
+		if m.isUnlinked(&mv.out.nodeSet, i) {
+			m.releaseStub(b, s, peer)
 		}
 	}
+}
+
+// isUnlinked reports whether the node of a move with the index i is a peer without a link session. No session is locked.
+func (m *moves) isUnlinked(o *nodeSet, i int) bool {
+	return i != o.self && m.e.links.sessionOf(o.nodes[i]) == nil
 }
 
 // movedTo returns the node that the client's newest stub forwards to, or "" if there is no stub.
@@ -685,6 +707,7 @@ func (m *moves) resume(b *Batch) {
 			q.releaseHeldBack()
 		})
 		m.noteCutPassed(b, s, mv.out, 0)
+		m.releaseFromUnlinked(b, s)
 	}
 	list := m.arrivals()
 	for _, s := range list {

@@ -197,9 +197,13 @@ func (a *arrival) noteNodeProgress(r recordEdit, d *linkproto.Transfer) {
 // deliveries are released under the same lock that ends the arrival, so none is left behind.
 func (m *moves) advanceArrival(b *Batch, s *Session) {
 	var mv *moving
-	finished := false
+	finished, unlinked := false, m.findUnlinkedCuts(s)
 	s.update(b, func(r recordEdit) {
 		mv = s.moving.Load()
+		if unlinked != 0 && !r.hasEnded() && mv != nil && mv.in != nil {
+			mv.in.direct.Store(mv.in.direct.Load() | unlinked)
+			r.save()
+		}
 		finished = !r.hasEnded() && mv != nil && mv.in != nil && mv.in.complete()
 		r.releaseHeldBack()
 		s.reportProgress(r.sessionEdit)
@@ -216,6 +220,22 @@ func (m *moves) advanceArrival(b *Batch, s *Session) {
 	} else {
 		s.updateMemberships(b) // other members can help with the queue that came along
 	}
+}
+
+// findUnlinkedCuts returns the nodes that the stub has finished, but whose marker cannot reach the arrival of s, because they have no link
+// session here. nodeGone can miss an arrival for the same reasons as a stub; see releaseFromUnlinked.
+func (m *moves) findUnlinkedCuts(s *Session) (bits uint64) {
+	mv := s.moving.Load()
+	if mv == nil || mv.in == nil {
+		return 0
+	}
+	awaited := mv.in.drained.Load() &^ mv.in.direct.Load()
+	for i := range mv.in.nodes {
+		if awaited&(1<<i) != 0 && m.isUnlinked(&mv.in.nodeSet, i) {
+			bits |= 1 << i
+		}
+	}
+	return bits
 }
 
 // handleMarker handles the marker of peer's cut for the listed moves, on the new home or on the old home.

@@ -387,6 +387,54 @@ func TestMoveEndsWhenNodeIsRemoved(t *testing.T) {
 	}
 }
 
+// The old home has listed the nodes, and the third one is removed before the stub exists. A backup keeps that window open.
+func TestMoveEndsWhenNodeIsRemovedDuringItsCommit(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c := newMoveScene(t, 3, replicated)
+		var hold *engine.BackupHold
+		c.intercept(func(_ string, call func() (engine.MoveResult, error)) (res engine.MoveResult, err error) {
+			if hold, err = c.nodes[oldHome].e.HoldForBackup(); err != nil {
+				return res, err
+			}
+			return call()
+		})
+		c.moveTo(newHome)
+		c.crash(thirdNode, 0)
+		for _, node := range []int{oldHome, newHome} {
+			c.nodes[node].e.DropLink(fmt.Sprint("n", thirdNode))
+		}
+		hold.Release()
+		c.awaitCompletion()
+		if _, sessions := c.nodes[newHome].e.Sessions(0, 0); sessions != 1 {
+			t.Errorf("the new home has %d sessions, want 1", sessions)
+		}
+	})
+}
+
+// A crash can preserve the end of a removed node's link session without the changes of the moves that follow it.
+func TestMoveEndsWhenRemovalOfNodeIsInterrupted(t *testing.T) {
+	for _, homes := range [][2]int{{oldHome, newHome}, {newHome, oldHome}} {
+		eachPrefix(t, func(t *testing.T, records int) bool {
+			c, crashed, removed := newMoveScene(t, 3, replicated), homes[0], fmt.Sprint("n", thirdNode)
+			c.cut(thirdNode, oldHome)
+			c.cut(thirdNode, newHome)
+			c.moveTo(newHome)
+			c.crash(thirdNode, 0)
+			c.stalled[crashed].Store(true)
+			c.nodes[crashed].e.DropLink(removed)
+			isLast := c.nodes[crashed].isLastPrefix(records)
+			c.crash(crashed, records)
+			c.stalled[crashed].Store(false)
+			c.back(crashed)
+			for _, node := range homes {
+				c.nodes[node].e.DropLink(removed)
+			}
+			c.awaitCompletion()
+			return isLast
+		})
+	}
+}
+
 // One link can be reset while the others stay intact, for example if only one of its nodes could store the link session.
 func TestMoveCompletesAfterLinkRestart(t *testing.T) {
 	for name, other := range map[string]int{"new home": newHome, "old home": oldHome} {

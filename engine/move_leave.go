@@ -290,6 +290,7 @@ func (e *Engine) CommitMoves(ctx context.Context, rs []MoveCommit) ([]MoveResult
 	for _, s := range stubs {
 		e.wheel.Stop(&s.timer)
 		s.pruneStub(b)
+		e.moves.releaseFromUnlinked(b, s)
 	}
 	b.release()
 	if len(stubs) == 0 {

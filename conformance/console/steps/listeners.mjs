@@ -235,7 +235,7 @@ export default async function ({ page, main, dialog, step, go, button, link, fie
 		await answer('Save')
 		await see('whose session has no username', page.locator('.toast.warnings'))
 		await page.setViewportSize({ width: 390, height: 760 })
-		await go('certificates')
+		await page.evaluate(() => scrollTo(0, 0))
 		const [warning, title] = await Promise.all([page.locator('.toast.warnings').boundingBox(), main.locator('h1').boundingBox()])
 		same(warning.y >= 48 && warning.y + warning.height <= title.y, true, 'whether the warning is between the header and the title')
 		await page.setViewportSize({ width: 1280, height: 900 })

@@ -25,7 +25,7 @@ type simulation struct {
 	modest   []*modestClient
 	retained map[string]int // sizes by topic
 	memory   []int          // of the subscriptions and delayed messages on each node
-	stalled  map[string]int // the node of each consumer whose queue is in memory
+	stalled  map[string]int // the node of each consumer with a clean session
 	pressure []engine.MemoryPressure
 	keeper   *movingClient // an offline client whose zone refuses
 	kept     []string
@@ -208,7 +208,8 @@ func (s *simulation) followMemory() {
 		}
 		for id, node := range s.stalled {
 			if node == i {
-				live += s.queued(i, id) * 4400
+				v, _ := w.e.VitalsOf(id)
+				live += (s.queued(i, id) - v.OnDisk) * 4400
 			}
 		}
 		if live > simulatedMemory*9/10 {

@@ -192,7 +192,7 @@ func CPUGauge() Gauge {
 				share = min((used-lastUsed).Seconds()/(now.Sub(lastAt).Seconds()*quota), 1)
 			}
 		} else if ok = lastTotal > 0 && total > lastTotal; ok {
-			share = (busy - lastBusy) / (total - lastTotal)
+			share = min((busy-lastBusy)/(total-lastTotal), 1) // rounding can exceed 1
 		}
 		lastUsed, lastAt, lastBusy, lastTotal = used, now, busy, total
 		return share, ok

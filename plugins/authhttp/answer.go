@@ -89,8 +89,8 @@ func (r *request) decide(a response, b body) (engine.Decision, error) {
 		case r.kind != loginRequest:
 		case b.fields["acl"] != nil || b.fields["expire_at"] != nil || b.fields["client_attrs"] != nil:
 			return r.readGrants(b.text)
-		case b.hasStray("acl") || b.hasStray("expire_at"):
-			return engine.Decision{}, fmt.Errorf(`%w: the field "acl" or "expire_at" is not in a valid JSON object`, errMalformed)
+		case b.hasStray("acl") || b.hasStray("expire_at") || b.hasStray("client_attrs"):
+			return engine.Decision{}, fmt.Errorf(`%w: the field "acl", "expire_at" or "client_attrs" is not in a valid JSON object`, errMalformed)
 		}
 		return engine.Decision{Result: engine.Allow}, nil
 	case b.fields == nil:
@@ -194,7 +194,7 @@ func (b body) asForm() body {
 var assignment = regexp.MustCompile(`(?i)\b(result|is_superuser)[\\"']*\s*[:=][\s\\"']*(\w+)`)
 
 // strayField matches a field that restricts a client, with a value, in what is not a JSON object.
-var strayField = regexp.MustCompile(`(?i)\b(mountpoint|tenant|acl|expire_at)[\\"']*\s*[:=]\s*[\\"']*[^\s\\"'&,}]`)
+var strayField = regexp.MustCompile(`(?i)\b(mountpoint|tenant|acl|expire_at|client_attrs)[\\"']*\s*[:=]\s*[\\"']*[^\s\\"'&,}]`)
 
 // hasStray reports whether b seems to have the field, but is not a JSON object.
 func (b body) hasStray(name string) bool {

@@ -55,7 +55,7 @@ func TestRestrictionsApplyWithEveryAnswer(t *testing.T) {
 	for response, want := range map[string]packet.ReasonCode{
 		`{"expire_at":1000000000}`: packet.NotAuthorized, `{"expire_at":4000000000}`: packet.Success, `expire_at=1000000000`: packet.ServerUnavailable,
 		`{"acl":"all"}`: packet.ServerUnavailable, `{"tenant":"acme"}`: packet.Success, `{"tenant":"corp"}`: packet.NotAuthorized,
-		`{"tenant":7}`: packet.ServerUnavailable, `tenant=acme`: packet.ServerUnavailable,
+		`{"tenant":7}`: packet.ServerUnavailable, `tenant=acme`: packet.ServerUnavailable, `{"client_attrs":{"site":"north"`: packet.ServerUnavailable,
 	} {
 		if _, code := b.Login(plugintest.User("d", "ann", response)); code != want {
 			t.Errorf("%s: got %v, want %v", response, code, want)

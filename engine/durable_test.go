@@ -401,9 +401,10 @@ func TestDelayedWhileStoreFails(t *testing.T) {
 // A node whose script cannot load answers ServerUnavailable, and the publisher of a delayed message cannot send it again.
 func TestDelayedMessageWaitsForUnavailableHook(t *testing.T) {
 	w := newWorld(t)
-	answer := packet.ServerUnavailable
+	answer, attempts := packet.ServerUnavailable, 0
 	defer w.e.AddHooks("delay", engine.Hooks{Publish: func(m *engine.Message) (bool, packet.ReasonCode) {
 		if m.Topic != "later" {
+			attempts++
 			return false, answer
 		}
 		testkit.Must(t, w.e.Delay(m, "d", w.now().Add(5*time.Second)))
@@ -414,11 +415,16 @@ func TestDelayedMessageWaitsForUnavailableHook(t *testing.T) {
 	p.say(pub("later", "first", 1, 1), pub("later", "second", 1, 2))
 	w.commit()
 	s.all()
-	w.pass(time.Minute)
+	for range 200 {
+		w.pass(100 * time.Millisecond)
+	}
 	w.commit()
 	s.want()
+	if attempts != 4 {
+		t.Errorf("got %d attempts, want one every five seconds", attempts)
+	}
 	answer = packet.Success
-	w.pass(time.Second)
+	w.pass(5 * time.Second)
 	w.commit()
 	s.want("PUBLISH d=first q1 #1", "PUBLISH d=second q1 #2")
 }

@@ -140,7 +140,7 @@ func (e *Engine) watchUntil(now, end int64) {
 func (e *Engine) nextDeadline(horizon int64) int64 {
 	next := min(e.wheel.Next(horizon), e.sys.nextDeadline(e))
 	if at := e.delayed.next.Load(); at > 0 {
-		next = min(next, at)
+		next = min(next, max(at, e.delayed.retryAt.Load()))
 	}
 	return next
 }

@@ -34,6 +34,7 @@ type delayed struct {
 
 	options atomic.Pointer[DelayedOptions] // nil if disabled; waiting messages are then kept
 	next    atomic.Int64                   // the instant at which the first message is due, or 0
+	retryAt atomic.Int64                   // no message is published before this instant; see delayedRetryWait
 	target  atomic.Pointer[string]         // the node that takes over the messages during a drain, or nil
 
 	ledger *ledger // of the waiting messages
@@ -295,7 +296,7 @@ func (d *delayed) run(now int64) {
 	if e.cluster.mayUseDelayed() {
 		e.homes.giveDelayed()
 	}
-	if next := d.next.Load(); next == 0 || next > now {
+	if next := d.next.Load(); next == 0 || max(next, d.retryAt.Load()) > now {
 		d.turn.Unlock()
 		return
 	}
@@ -303,6 +304,9 @@ func (d *delayed) run(now int64) {
 	defer b.release()
 	d.publishDue(b, now)
 }
+
+// delayedRetryWait is the pause after a hook was unavailable for a delayed message. Each attempt writes a receipt to the store.
+const delayedRetryWait = int64(5 * time.Second)
 
 // delayedPerFlush is the number of delayed messages after which their output is written.
 const delayedPerFlush = 1000
@@ -332,8 +336,9 @@ func (d *delayed) publishDue(b *Batch, now int64) {
 		m := *e.withCurrentAge(&x.m.Message)
 		message.FlagsOf(&m).MustRetain = m.Retain && m.QoS > 0 // Delay has checked the retainer's limits
 		_, err := b.inject(&m, true)
-		if errors.Is(err, packet.ServerUnavailable) { // no publisher can send it again, so the next tick does
+		if errors.Is(err, packet.ServerUnavailable) { // no publisher can send it again
 			b.endReceipt(receipt)
+			d.retryAt.Store(now + delayedRetryWait)
 			d.giveBack(x)
 			break
 		}

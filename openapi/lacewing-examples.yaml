@@ -144,7 +144,7 @@ explain:
 explain.payload:
   before: [create_rule]
   request: {topic: sensors/pump-7, payload: '{"temp":15}', qos: 1}
-  varies: [message, advice, state]
+  varies: [message, advice, state, node]
   response:
     arrives: 'no'
     receivers: 0

@@ -124,7 +124,7 @@ func (n *groupNode) replays(username, filter string, loginRules engine.Authorize
 type modelSession struct {
 	user, filter string
 	hadAtLogin   map[string]bool // the topics that it has had since its last login
-	isExposed    map[string]bool // the topics that a group has allowed since its last login
+	isExposed    map[string]bool // the topics that a group may have allowed since its last login
 }
 
 func TestOfflineSessionsAndReplaysAgainstAModel(t *testing.T) {
@@ -135,6 +135,14 @@ func TestOfflineSessionsAndReplaysAgainstAModel(t *testing.T) {
 	hasToken := func(user, name string) bool { return tokens[user] != nil && name == "c" }
 	byGroup := func(user, name string) bool {
 		return m.verdictOfGroups(user, engine.ActionSubscribe, name, false) == engine.Allow
+	}
+	// A clock that is unset can tell neither that a membership is valid, nor that it has expired.
+	perhapsByGroup := func(user, name string) bool {
+		early := *m
+		if m.now.Year() <= 1970 {
+			early.now = modelStart.AddDate(-1, 0, 0)
+		}
+		return early.verdictOfGroups(user, engine.ActionSubscribe, name, false) == engine.Allow
 	}
 	allows := func(user, name string) bool {
 		return hasToken(user, name) || byGroup(user, name) && m.denied[user] != name
@@ -165,12 +173,12 @@ func TestOfflineSessionsAndReplaysAgainstAModel(t *testing.T) {
 		for _, name := range modelTopics {
 			queued := n.publish(name, ids...)
 			for id, x := range sessions {
-				isGranted, got := byGroup(x.user, name), slices.Contains(queued, id)
-				x.isExposed[name], x.hadAtLogin[name] = x.isExposed[name] || isGranted, x.hadAtLogin[name] && isGranted
+				isGranted, mayBeGranted, got := byGroup(x.user, name), perhapsByGroup(x.user, name), slices.Contains(queued, id)
+				x.isExposed[name], x.hadAtLogin[name] = x.isExposed[name] || mayBeGranted, x.hadAtLogin[name] && mayBeGranted
 				byTokenAlone := hasToken(x.user, name) && !x.isExposed[name]
 				// A deny rule in the user's list may be a mistake, so it takes nothing.
-				must := topic.Match(x.filter, name) && (byTokenAlone || isGranted && (x.hadAtLogin[name] || m.denied[x.user] != name))
-				if may := isGranted || hasToken(x.user, name); got && !may || !got && must {
+				must := topic.Match(x.filter, name) && (byTokenAlone || x.hadAtLogin[name] || isGranted && m.denied[x.user] != name)
+				if may := mayBeGranted || hasToken(x.user, name); got && !may || !got && must {
 					t.Fatalf("step %d: session %s has queued a message on %s: %t; the model is %+v", i, id, name, got, m)
 				}
 			}

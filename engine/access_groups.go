@@ -163,13 +163,13 @@ func (u *subReview) takeGroupGrants(ended Parts, f finding) {
 			u.toParts = NewParts(append(rest, f.parts.List()...))
 		}
 		if u.hasLostGroupGrant && u.toParts == "" { // the rest of a suspended subscription does not matter, and leaving it saves records
-			u.to, u.isAllowed, u.toParts, u.toGroupGrants, u.endsDeparture = subSuspended, false, u.parts(), u.groupGrants(), true
+			u.to, u.isAllowed, u.toParts, u.toGroupGrants = subSuspended, false, u.parts(), u.groupGrants()
 			return
 		}
 	}
 	// If the subscription still matches an ended grant, that may have been an exception to a deny rule.
 	if f.allowed && (u.toParts == "" || slices.ContainsFunc(ended.List(), u.toParts.Covers)) {
-		u.hasLostGroupGrant, u.endsDeparture = true, true
+		u.hasLostGroupGrant, u.lostTopics = true, ended
 	}
 }
 

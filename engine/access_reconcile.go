@@ -107,8 +107,9 @@ type subReview struct {
 	assigned, isAllowed bool // as in sub
 	toParts             Parts
 	toGroupGrants       Parts
-	// endsDeparture means that, after a lost group grant, only the present rules say what the subscription queues offline.
-	hasLostGroupGrant, endsDeparture bool
+	hasLostGroupGrant   bool
+	// lostTopics are ended group grants that the subscription still matches. Only the present rules say whether it queues them offline.
+	lostTopics Parts
 }
 
 func (u subReview) isChanged() bool { return u.to != u.from || u.toParts != u.parts() }

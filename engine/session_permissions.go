@@ -230,12 +230,15 @@ func (p *plan) widenOffline() {
 				departure = departure.With(wholeGrant(listing, u))
 			}
 		}
+		lost := map[string]Parts{}
 		for _, u := range p.subs {
-			if u.endsDeparture {
+			if u.hasLostGroupGrant && u.to == subSuspended {
 				departure = departure.Without(u.name)
+			} else if u.lostTopics != "" {
+				lost[u.name] = u.lostTopics
 			}
 		}
-		next := now.Or(departure)
+		next := now.Or(departure.WithoutTopics(lost))
 		next.Spared = departure.Spared
 		return next
 	})

@@ -203,6 +203,7 @@ func TestWhatAGroupTakesFromAnOfflineSession(t *testing.T) {
 		common             []string
 		login              engine.Decision
 		restarts, staysIn  bool
+		laterDenies        string // a mistaken rule after the change of the group
 		want               string // of the topics a/1 and a/2
 	}{
 		{name: "a part", filter: "a/+", rule: "a/1", common: []string{"allow subscribe a/2"}, want: "a/2"},
@@ -211,6 +212,8 @@ func TestWhatAGroupTakesFromAnOfflineSession(t *testing.T) {
 		{name: "a shared subscription", filter: "$share/g/a/+", rule: "a/1", common: []string{"allow subscribe a/2"}, want: "a/2"},
 		{name: "nothing that another rule allows", filter: "a/+", rule: "a/#", common: []string{"allow subscribe a/+"}, restarts: true, want: "a/1 a/2"},
 		{name: "an exception to a deny rule", filter: "a/+", rule: "a/1", common: []string{"deny subscribe a/1", "allow subscribe a/+"}, want: "a/2"},
+		{name: "only that exception under a later deny rule", filter: "a/+", rule: "a/1", common: []string{"deny subscribe a/1", "allow subscribe a/+"}, laterDenies: "a/#", want: "a/2"},
+		{name: "only its topic under a later deny rule", filter: "a/+", rule: "a/1", common: []string{"allow subscribe a/1", "allow subscribe a/2"}, laterDenies: "a/#", want: "a/2"},
 		{name: "nothing from a superuser", filter: "a/+", rule: "a/#", login: engine.Decision{Superuser: true}, restarts: true, want: "a/1 a/2"},
 		{name: "nothing for a missing attribute", filter: "a/+", rule: "a/${client_attrs.site}", login: withAttribute, restarts: true, staysIn: true, want: "a/1"},
 		{name: "a part with an attribute", filter: "a/+", rule: "a/${client_attrs.site}", login: withAttribute, restarts: true, want: ""},
@@ -232,6 +235,10 @@ func TestWhatAGroupTakesFromAnOfflineSession(t *testing.T) {
 				testkit.Must(t, s.ChangeGroups(t.Context(), raftstore.GroupChange{Name: "g", Delete: true}))
 			}
 			n.revise()
+			if c.laterDenies != "" {
+				put(t, s, list(raftstore.AllClients, "deny subscribe "+c.laterDenies))
+				n.revise()
+			}
 			got := slices.DeleteFunc([]string{"a/1", "a/2"}, func(name string) bool { return len(n.publish(name, "app")) == 0 })
 			if strings.Join(got, " ") != c.want {
 				t.Errorf("the session queues %q, want %q", got, c.want)

@@ -86,6 +86,7 @@ type Grant struct {
 	name    string
 	filter  string // as in Subscription, like parts; empty if the grant has ended
 	parts   Parts
+	lost    Parts // see Permissions.WithoutTopics
 	qos     packet.QoS
 	filters []grantedFilter
 }

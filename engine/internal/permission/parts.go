@@ -48,7 +48,10 @@ func (p Parts) IsValid() bool {
 }
 
 // Excludes reports whether p belongs to a wide filter, and no part matches a topic.
-func (p Parts) Excludes(name string) bool { return p != "" && !p.search(name, 0, name, topic.Match) }
+func (p Parts) Excludes(name string) bool { return p != "" && !p.matches(name) }
+
+// matches reports whether a part matches a topic.
+func (p Parts) matches(name string) bool { return p != "" && p.search(name, 0, name, topic.Match) }
 
 // Covers reports whether one part matches all topics of a filter.
 func (p Parts) Covers(filter string) bool { return p.search(filter, 0, filter, topic.Covers) }

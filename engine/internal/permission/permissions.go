@@ -27,7 +27,7 @@ type Permissions struct {
 	limit       int      // the rules from this index on hide nothing
 	deniesRest  bool     // a topic that no rule matches is hidden too
 	hasPartial  bool     // some grant is partial; otherwise only older messages need the check
-	hasWide     bool     // some grant has parts
+	hasWide     bool     // some grant has parts, or has lost topics
 	grants      *grantNode
 	suspended   *suspendedFilter // only while undelivered messages may need them
 	added, lost int              // the numbers of grants and of ends among the nodes
@@ -75,6 +75,22 @@ func (p *Permissions) Without(name string) *Permissions {
 	}
 	next := *p
 	next.grants, next.lost = &grantNode{Grant{name: name}, p.grants}, p.lost+1
+	return &next
+}
+
+// WithoutTopics returns p in which each named subscription no longer grants the topics of its filters in lost. p has a Listing.
+func (p *Permissions) WithoutTopics(lost map[string]Parts) *Permissions {
+	if len(lost) == 0 {
+		return p
+	}
+	next := *p
+	next.hasWide = true
+	// The list is copied and not extended, so that repeated calls keep no outdated nodes.
+	for link := &next.grants; *link != nil; link = &(*link).next {
+		g := **link
+		g.lost = NewParts(append(g.lost.List(), lost[g.name].List()...))
+		*link = &g
+	}
 	return &next
 }
 
@@ -196,7 +212,7 @@ func (p *Permissions) check(name string) (rule int, own string) {
 		return -1, own
 	}
 	for g, x := range p.matching(own) {
-		if x.parts.Excludes(name) {
+		if x.parts.Excludes(name) || g.lost.matches(name) {
 			isDenied = true
 		} else if _, v := l.firstMatch(x.before, own, g.qos); v != Deny {
 			return -1, own
